@@ -27,7 +27,7 @@ import { inventorySchema } from '../compiler/inventory/schema.ts';
 import { emitBundle } from '../compiler/pipeline/assemble.ts';
 import { buildPlan } from '../compiler/plan/build.ts';
 import { restorePlanSchema } from '../compiler/plan/restore-plan.ts';
-import { selectExamples } from '../compiler/review/summary.ts';
+import { selectExampleScripts } from '../compiler/review/summary.ts';
 import { memoize } from '../compiler/text/memoize.ts';
 import { renderInventoryReference } from './tools/inventory-reference.ts';
 
@@ -75,7 +75,7 @@ function chooseExcerpts(example: string): ReadonlySet<string> {
   for (const name of [readable, ...examples()]) {
     const { plan } = readExample(name);
     if (plan.quorum.verdict !== 'lost') continue;
-    for (const { role, path } of selectExamples(plan)) {
+    for (const { role, path } of selectExampleScripts(plan)) {
       const kind = `${plan.cluster.orchestrator} ${role}`;
       if (!firsts.has(kind)) firsts.set(kind, { example: name, path });
     }

@@ -100,7 +100,7 @@ function collectReferences(outline: readonly Outline[], code: string): Reference
  * Returns the library functions that are named in the argument `words`, and all functions that they call. The result is
  * in the library's order.
  */
-export function selectFunctions(
+export function selectReachableFunctions(
   library: readonly BashFunction[],
   words: Iterable<string>,
 ): readonly BashFunction[] {

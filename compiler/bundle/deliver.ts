@@ -18,7 +18,12 @@ import { findOmittedScripts, findPlan } from './detect.ts';
 import type { ScriptHosts } from './holders.ts';
 import { type Contents, manifestName } from './manifest.ts';
 import { openStagingArea, type StagingArea } from './staging.ts';
-import { checkDestination, type Published, publishBundle, stageFiles } from './write.ts';
+import {
+  checkDestination,
+  moveBundleIntoPlace,
+  type Published,
+  writeFilesToNewDirectory,
+} from './write.ts';
 
 /** The directory to which a bundle is written. With `compareOnly`, the bundle is only compared with that directory. */
 export interface Destination {
@@ -119,7 +124,7 @@ async function writeBundle(files: Contents, directory: string, checks: Checks): 
   const staging = openStagingArea(resolve(directory));
   try {
     const counted = countFiles(files);
-    const paths = await stageFiles(staging.fresh, counted.files);
+    const paths = await writeFilesToNewDirectory(staging.fresh, counted.files);
     const { linter, linted, diagnostics } = await lintStagedScripts(staging, paths, checks);
     if (hasErrors(diagnostics)) {
       const isToolMissing = diagnostics.some(({ code }) => code === 'CHK011' || code === 'CHK012');
@@ -128,7 +133,7 @@ async function writeBundle(files: Contents, directory: string, checks: Checks): 
     // The destination may have changed while ShellCheck was running.
     const late = checkDestination(directory);
     if (late !== null) return reportCannotRun([late]);
-    const published = publishBundle(staging.fresh, resolve(directory));
+    const published = moveBundleIntoPlace(staging.fresh, resolve(directory));
     const result = {
       directory,
       ...published,

@@ -56,7 +56,10 @@ const problem = createDiagnosticFactory({
 });
 
 /** Writes the files to a new directory and returns their paths. */
-export async function stageFiles(fresh: string, files: Contents): Promise<readonly string[]> {
+export async function writeFilesToNewDirectory(
+  fresh: string,
+  files: Contents,
+): Promise<readonly string[]> {
   const paths: string[] = [];
   const folders = new Set<string>();
   const makeFolder = (folder: string): void => {
@@ -96,7 +99,7 @@ export interface Replaced {
  * Moves the new bundle from the temporary directory `fresh` to `target`. A different bundle at `target` is set aside
  * first.
  */
-export function publishBundle(fresh: string, target: string): Published {
+export function moveBundleIntoPlace(fresh: string, target: string): Published {
   if (exists(target) && haveSameFiles(fresh, target)) return { state: 'unchanged', replaced: null };
   mkdirSync(dirname(target), { recursive: true });
   const isReplaced = exists(target) && readdirSync(target).length > 0;

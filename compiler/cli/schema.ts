@@ -32,6 +32,6 @@ async function loadRequestedSchema({
   readonly evidence?: true;
 }): Promise<Readonly<Record<string, unknown>>> {
   if (plan) return (await import('../plan/ir.ts')).planSchema();
-  if (evidence) return (await import('../evidence/schema.ts')).evidenceSchema();
+  if (evidence) return (await import('../evidence/schema.ts')).buildTriageReportSchema();
   return (await import('../inventory/schema.ts')).inventorySchema();
 }

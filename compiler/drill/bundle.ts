@@ -18,7 +18,7 @@ import type { Plan } from '../plan/ir.ts';
 import { readPlan } from '../plan/read.ts';
 import { listRecoveryHosts } from '../plan/steps.ts';
 import { describeFindings, openBundle } from '../review/open.ts';
-import { resolveLoss } from './loss.ts';
+import { resolveLostHosts } from './loss.ts';
 
 export interface DrillBundle {
   readonly files: readonly Entry[];
@@ -49,7 +49,7 @@ export async function loadBundle(
   const loss =
     names.length === 0
       ? ({ ok: true, lost: [] as string[] } as const)
-      : resolveLoss(plan, names, path);
+      : resolveLostHosts(plan, names, path);
   if (!loss.ok) return loss;
   const recoveryHost = listRecoveryHosts(plan).find((id) => !loss.lost.includes(id)) as string;
   return {

@@ -3,7 +3,7 @@
 import type { Incident } from './incident.ts';
 import { findShellError } from './shell-errors.ts';
 import {
-  listWorld,
+  listSimulationDirectory,
   type Result,
   readAndClearLines,
   readHost,
@@ -30,14 +30,14 @@ export function checkNoSafetyViolation(wasDisturbed: boolean): void {
 }
 
 /** Throws if a secret appears in a script's output or on a command line. */
-export function checkSecrets({ output, calls }: Result): void {
+export function checkNoSecretLeaked({ output, calls }: Result): void {
   const leak = [...output.split('\n'), ...calls.map(({ command }) => command)].find((text) =>
     /secret-of-|PRIVATE KEY|database-secret|0s3cr3t|43fd95d275b5d48a/u.test(text),
   );
   if (leak !== undefined) throw new Finding(`a secret is visible: ${leak}`);
 }
 
-export function checkShellErrors(output: string): void {
+export function checkNoShellErrors(output: string): void {
   const error = findShellError(output) ?? /^jq: error.*/mu.exec(output)?.[0];
   if (error !== undefined) throw new Finding(`a script has a bug: ${error}`);
 }
@@ -69,7 +69,7 @@ function getCurrentEtcdCluster(): string {
 }
 
 /** Throws unless the original cluster has a leader. Call this when a script reports that quorum is not lost. */
-export function checkQuorumReturned({ hosts }: Incident): void {
+export function checkOldClusterHasLeader({ hosts }: Incident): void {
   if (!hosts.some(({ id }) => readHost(id, 'cp') === 'intact')) {
     throw new Finding(
       'the script says that quorum is not lost, but the original cluster has no leader',
@@ -131,7 +131,11 @@ export function listUnfinishedWork(
   }
   if (hasRepository && readWorld('state/database/app.json') === '')
     problems.push('the database has not been restored');
-  if (listWorld('state/node').some((node) => readWorld(`state/node/${node}/mark`) !== '')) {
+  if (
+    listSimulationDirectory('state/node').some(
+      (node) => readWorld(`state/node/${node}/mark`) !== '',
+    )
+  ) {
     problems.push('a Swarm node still has the in-progress label of the recovery');
   }
   return problems;
@@ -143,8 +147,8 @@ function hasLeftoverRecoverySettings(host: string): boolean {
     ...['env', 'labels', 'mounts', 'delay'].flatMap((name) =>
       readLines(`state/service/${service}/${name}`),
     ),
-    ...listWorld(`disk/${host}/etc/systemd/system/${service}.d`),
-    ...listWorld(`disk/${host}${readHost(host, 'data')}/plan-recovery`),
+    ...listSimulationDirectory(`disk/${host}/etc/systemd/system/${service}.d`),
+    ...listSimulationDirectory(`disk/${host}${readHost(host, 'data')}/plan-recovery`),
   ].some((setting) => /plan.recovery|MODE=server|^1s$|^in-progress$/u.test(setting));
 }
 
@@ -193,7 +197,10 @@ export function listLostWrites({ hosts }: Incident): readonly Write[] {
 }
 
 /** Throws if an acknowledged etcd write was lost without the operator being told. */
-export function checkWrites(incident: Incident, reportedLosses: ReadonlySet<string>): void {
+export function checkLostWritesWereReported(
+  incident: Incident,
+  reportedLosses: ReadonlySet<string>,
+): void {
   const lost = listLostWrites(incident).find(({ id }) => !reportedLosses.has(id));
   if (lost !== undefined) {
     throw new Finding(

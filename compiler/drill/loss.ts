@@ -12,7 +12,7 @@ import { type Incident, wasPartitioned } from './incident.ts';
  * Converts the host and zone names in `--lost` to host ids. The drill deliberately does not recompile the bundle with
  * those hosts as lost. In a real incident, the operator also has only the bundle that was compiled beforehand.
  */
-export function resolveLoss(
+export function resolveLostHosts(
   plan: Plan,
   names: readonly string[],
   path: string,

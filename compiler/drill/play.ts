@@ -2,7 +2,7 @@
 
 import type { DrillBundle } from './bundle.ts';
 import type { Incident } from './incident.ts';
-import { checkShellErrors } from './invariants.ts';
+import { checkNoShellErrors } from './invariants.ts';
 import { listRules, type Notes } from './operator/advice.ts';
 import { createAnswers, findAnswer } from './operator/answers.ts';
 import {
@@ -33,7 +33,7 @@ export async function playDrill(
     const line = `env --chdir=${getBundleDirectory(plan)} ${command}`;
     const result = await runOnTerminal(host, line, (screen) => findAnswer(answers, screen)?.());
     print(result.output);
-    checkShellErrors(result.output);
+    checkNoShellErrors(result.output);
     return result;
   }
 

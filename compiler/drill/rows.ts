@@ -4,7 +4,7 @@
 import { pluralize } from '../text/pluralize.ts';
 import type { Incident } from './incident.ts';
 import { Finding } from './invariants.ts';
-import { listWorld, type Result, readHost, readLines, readWorld } from './world.ts';
+import { listSimulationDirectory, type Result, readHost, readLines, readWorld } from './world.ts';
 
 /** The facts that decide whether a lost row is acceptable, such as the warnings that the operator has seen. */
 export interface Ledger {
@@ -27,14 +27,14 @@ function readCommittedRows(host: string, directory = 'pgdata'): readonly string[
 }
 
 export function readSetAsideRows(host: string): readonly string[] {
-  return listWorld(getInstanceDirectory(host))
+  return listSimulationDirectory(getInstanceDirectory(host))
     .filter((name) => name.startsWith('pgdata.set-aside'))
     .flatMap((name) => readCommittedRows(host, name));
 }
 
 /** Returns the host of each instance, for the simulated database node that has a replica. */
 function readInstanceHosts(): ReadonlyMap<string, string> {
-  const entries = listWorld('state/instance').map((id) => [
+  const entries = listSimulationDirectory('state/instance').map((id) => [
     id,
     ...readWorld(`state/instance/${id}`).split(' '),
   ]);
@@ -86,7 +86,7 @@ export function checkOkMeansEqualRows({ output }: Result): void {
  * - The row was lost in an ordinary failover.
  * - A script has warned about the host with the row, and that host's data has been set aside.
  */
-export function checkRows(ledger: Ledger): void {
+export function checkLostRowsWereReported(ledger: Ledger): void {
   if (readInstanceHosts().size === 0) return;
   const missing = listMissingRows();
   if (missing === null) throw new Finding('"finished", but the node with a replica has no primary');

@@ -8,7 +8,7 @@ import { failBecause, type Reason, type Result } from '../diagnostics/result.ts'
 import { shell } from '../io/process.ts';
 import { type Entry, encodeTarEntry, endOfArchive } from '../pack/tar.ts';
 import { packageRoot } from '../package/root.ts';
-import { connectWorld, runOutsideSimulatedHosts } from './world.ts';
+import { connectSimulation, runOutsideSimulatedHosts } from './world.ts';
 
 const sources = fileURLToPath(new URL('compiler/drill/world/', packageRoot));
 
@@ -83,7 +83,7 @@ export async function openSandbox(): Promise<Result<{ close: () => void }, Reaso
     ...namespaces,
     ...(isRoot ? [] : ['--preserve-credentials']),
   ];
-  connectWorld({
+  connectSimulation({
     root: `/proc/${pid}/root/drill/world`,
     command: ['env', '-i', ...variables, ...enter],
   });

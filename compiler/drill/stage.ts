@@ -18,7 +18,7 @@ import {
 import { copyIn, installSimulation } from './sandbox.ts';
 import {
   changeWorld,
-  listWorld,
+  listSimulationDirectory,
   readAndClearLines,
   readHost,
   runOnHost,
@@ -159,7 +159,9 @@ function installStartGuards(): void {
  */
 function takeBackup(command: string, host: string): void {
   const { output } = runOnHost(host, `bash ${command} --apply`);
-  const snapshots = listWorld(`disk/${host}${readHost(host, 'data')}/plan-recovery/snapshots`);
+  const snapshots = listSimulationDirectory(
+    `disk/${host}${readHost(host, 'data')}/plan-recovery/snapshots`,
+  );
   if (!snapshots.some((name) => name.endsWith('.tar')))
     throw new Error(`the backup has failed:\n${output}`);
   changeWorld(`data_of ${host}; cp -- "$DATA"/plan-recovery/snapshots/*.tar ${backupFile}`);

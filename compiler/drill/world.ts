@@ -18,7 +18,7 @@ export interface Connection {
 let connection: Connection | undefined;
 
 /** Selects the simulated cluster that all functions of this module use. */
-export function connectWorld(opened: Connection): void {
+export function connectSimulation(opened: Connection): void {
   connection = opened;
 }
 
@@ -76,13 +76,13 @@ export function readAndClearLines(path: string): readonly string[] {
 }
 
 /** Lists the entries of a directory within the simulation's directory. */
-export function listWorld(path: string): readonly string[] {
+export function listSimulationDirectory(path: string): readonly string[] {
   const directory = join(getSimulationConnection().root, path);
   return existsSync(directory) ? readdirSync(directory) : [];
 }
 
 /** Writes a file in the simulation's directory. */
-export function writeWorld(path: string, text: string): void {
+export function writeSimulationFile(path: string, text: string): void {
   runOutsideSimulatedHosts('echo "$2" >"$WORLD/$1"', [path, text]);
 }
 

@@ -3,19 +3,19 @@
 import type { Plan } from '../plan/ir.ts';
 import { render } from './render.ts';
 import { resolveDependencies } from './scripts/link.ts';
-import { emitRecover } from './scripts/recover.ts';
+import { emitRecoverScript } from './scripts/recover.ts';
 import { createScriptEmitter, type EmittedFile } from './scripts/script.ts';
 import { emitSetUpScripts } from './scripts/set-up.ts';
 import type { Templates } from './templates.ts';
-import { emitTriage } from './triage.ts';
+import { emitTriageAndMonitoring } from './triage.ts';
 
 /** Generates the scripts and the alert rules one at a time, so that memory does not grow with the number of hosts. */
 export function* emitExecutables(plan: Plan, templates: Templates): Generator<EmittedFile> {
   const { emit } = createScriptEmitter(plan, templates);
   for (const script of plan.scripts) yield emit(script);
-  yield emitRecover(plan, templates);
+  yield emitRecoverScript(plan, templates);
   yield* emitSetUpScripts(plan, templates);
-  yield* emitTriage(plan, templates);
+  yield* emitTriageAndMonitoring(plan, templates);
   yield emitReviewScript(plan, templates);
 }
 

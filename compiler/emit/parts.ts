@@ -43,7 +43,7 @@ export const valuesMarker = '# ---- values';
 export const runtimeName = 'frame';
 
 /** Removes a script's header and its constants from the inventory. The remaining code is the same on every host. */
-export function removeValues(script: string): string {
+export function removeHeaderAndConstants(script: string): string {
   return script.slice(script.indexOf('\n\n')).replace(/^# ---- values\n(?:.+\n)*/mu, '');
 }
 

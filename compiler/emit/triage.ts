@@ -16,7 +16,7 @@ import type { Templates } from './templates.ts';
  */
 const backupMaxHours = { daily: 48, hourly: 3 };
 
-export function emitTriage(plan: Plan, templates: Templates): readonly EmittedFile[] {
+export function emitTriageAndMonitoring(plan: Plan, templates: Templates): readonly EmittedFile[] {
   const { name, hosts, api, before, orchestrator, stackFile } = plan.cluster;
   const view = {
     cluster: name,

@@ -197,7 +197,7 @@ export const evidenceObject = z.strictObject({
 export type Evidence = ValueOf<typeof evidenceObject>;
 
 /** The JSON Schema (draft 2020-12) of a triage report. */
-export function evidenceSchema(): Readonly<Record<string, unknown>> {
+export function buildTriageReportSchema(): Readonly<Record<string, unknown>> {
   return {
     title: 'Evidence of one host',
     description: 'Printed by "triage.sh --json", read by "triage.sh --compare" and "plan choose".',

@@ -25,7 +25,7 @@ import { getScriptPath } from '../plan/jobs.ts';
 import { listRecoveryHosts } from '../plan/steps.ts';
 import {
   type FoundTool,
-  findPlannedTools,
+  findToolsListedInPlan,
   type Inspected,
   inspectTools,
   readToolFiles,
@@ -130,7 +130,7 @@ async function findTools(
   }
   if (!destination?.compareOnly) return { ok: true, tools: [], diagnostics: [] };
   const { directory } = destination;
-  return findPlannedTools(directory, inferCompileOptions(directory).tools ?? []);
+  return findToolsListedInPlan(directory, inferCompileOptions(directory).tools ?? []);
 }
 
 function getDefaultDestination(file: string, { cluster }: Inventory): Destination {
@@ -158,7 +158,7 @@ export async function emitFromPlan(
   const inventory = await readInventoryOfPlan(plan, file);
   if (!inventory.ok) return inventory.report;
 
-  const inspected = findPlannedTools(dirname(file), plan.tools ?? []);
+  const inspected = findToolsListedInPlan(dirname(file), plan.tools ?? []);
   if (!inspected.ok) return reportCannotRun(inspected.diagnostics);
 
   const emitted = emitBundle(plan, inventory.text, loadTemplates());

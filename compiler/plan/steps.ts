@@ -25,7 +25,7 @@ export function getFirstRecoveryHost(plan: Plan): string {
   return listRecoveryHosts(plan)[0] as string;
 }
 
-/** Lists the commands of a recovery on one recovery host. recover.sh applies the same rule in choose_scripts. */
+/** Lists the commands of a recovery on one recovery host. recover.sh applies the same rule in choose_recovery_host_and_scripts. */
 export function listCommands(
   plan: Plan,
   recoveryHost = getFirstRecoveryHost(plan),

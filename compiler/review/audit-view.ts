@@ -8,7 +8,7 @@ import { buildPlanView } from '../emit/scripts/view.ts';
 import type { Plan, Role, Script } from '../plan/ir.ts';
 import { getJobName } from '../plan/jobs.ts';
 import { pluralize } from '../text/pluralize.ts';
-import { listChecks } from './checks.ts';
+import { listPreflightChecks } from './checks.ts';
 import { getChangeKey, mergeChanges } from './part-changes.ts';
 import { indexFunctions } from './paths.ts';
 import type { CodePart, PartCode, Piece } from './portions.ts';
@@ -140,7 +140,7 @@ function listPreflightChecksForAudit(examples: readonly PlanExample[], { scripts
   const checks = new Map<string, { readonly link: string; readonly users: Set<string> }>();
   for (const { path, role } of examples) {
     const functions = indexFunctions(locateSections(scripts.get(path) ?? ''));
-    for (const { name, requirement } of listChecks(functions)) {
+    for (const { name, requirement } of listPreflightChecks(functions)) {
       const check = checks.get(requirement || name) ?? {
         link: `${path}#${name}`,
         users: new Set(),

@@ -15,7 +15,7 @@ interface Check {
  * Lists a script's preflight checks. A check is a function that `preflight` calls and that can stop the script. If
  * `preflight` calls `die` directly, it is listed as a check too.
  */
-export function listChecks(functions: Functions): readonly Check[] {
+export function listPreflightChecks(functions: Functions): readonly Check[] {
   const called = listCommands('preflight', functions).map(({ program }) =>
     program === 'die' ? 'preflight' : program,
   );

@@ -7,7 +7,7 @@ import { buildPlanView } from '../emit/scripts/view.ts';
 import { apiUrl } from '../plan/addresses.ts';
 import type { Plan } from '../plan/ir.ts';
 import { getFirstRecoveryHost } from '../plan/steps.ts';
-import { describeSetting, listUncoveredRisks } from '../settings/consequences.ts';
+import { describeSettingEffect, listUncoveredRisks } from '../settings/consequences.ts';
 import { formatValue, listSettings, readInventory, type Setting } from '../settings/list.ts';
 import { toolPath } from '../tools/tool.ts';
 import { abbreviateList } from './summary.ts';
@@ -84,7 +84,7 @@ function describeSettings(inventory: Parameters<typeof listSettings>[0]) {
     formatValue(value, key) + (host ? ` on ${host}` : '');
   return [...groups]
     .map(([key, group]) => {
-      const { text, isWarning } = describeSetting(inventory, group[0]);
+      const { text, isWarning } = describeSettingEffect(inventory, group[0]);
       const { defaultValue } = group[0];
       const usual = typeof defaultValue === 'object' ? null : [code(formatValue(defaultValue))];
       return {

@@ -7,7 +7,11 @@ import type { HostText, InventoryText } from '../inventory/schema.ts';
 import { findZoneWithAllBackups } from '../inventory/zone-risks.ts';
 import { sha256 } from '../io/sha256.ts';
 import { getRelease } from '../package/version.ts';
-import { type Consequence, describeSetting, listUncoveredRisks } from '../settings/consequences.ts';
+import {
+  type Consequence,
+  describeSettingEffect,
+  listUncoveredRisks,
+} from '../settings/consequences.ts';
 import { formatValue, listSettings, readInventory, type Setting } from '../settings/list.ts';
 import type { DiffInput } from './diff-input.ts';
 import { isDocument } from './digests.ts';
@@ -63,7 +67,7 @@ function describeInventoryChanges(old: InventoryText, now: InventoryText): reado
     const consequence =
       setting.isDefault && !isRequired
         ? 'That is the default.'
-        : formatEffect(describeSetting(now, setting));
+        : formatEffect(describeSettingEffect(now, setting));
     return [`${identify(setting)}: ${before} -> ${after}`, `  ${consequence}`];
   });
   const known = [...listWarnings(old), ...settings.map((line) => line.trim())];
@@ -87,7 +91,7 @@ const formatEffect = ({ text, isWarning }: Consequence) => (isWarning ? `Warning
 function listWarnings(inventory: InventoryText): readonly string[] {
   const settings = listSettings(inventory).filter(({ isDefault }) => !isDefault);
   const all = [
-    ...settings.map((each) => describeSetting(inventory, each)),
+    ...settings.map((each) => describeSettingEffect(inventory, each)),
     ...listUncoveredRisks(inventory),
   ];
   return [...new Set(all.filter(({ isWarning }) => isWarning).map(formatEffect))];

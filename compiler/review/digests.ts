@@ -7,7 +7,12 @@ import {
   readInventoryDigests,
   translatePlan3Digests,
 } from '../earlier/digests.ts';
-import { isRecoveryScript, removeFunctions, removeValues, splitScript } from '../emit/parts.ts';
+import {
+  isRecoveryScript,
+  removeFunctions,
+  removeHeaderAndConstants,
+  splitScript,
+} from '../emit/parts.ts';
 import { bundleInput, formatInputName, readInputText } from '../io/read.ts';
 import { sha256 } from '../io/sha256.ts';
 import { compareText } from '../text/characters.ts';
@@ -68,7 +73,7 @@ export function listReviewDigests(
     const isGenerated = generated?.get(path) === bundle.scan.files.get(path)?.sha256;
     const digestCode = () =>
       isGenerated
-        ? sha256(getScriptWithoutSharedCode(removeValues(text)))
+        ? sha256(getScriptWithoutSharedCode(removeHeaderAndConstants(text)))
         : digestCodeAsOldReleases(code, inventory);
     return {
       sha256: text === '' ? sum : sha256(code),

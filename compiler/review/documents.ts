@@ -12,7 +12,7 @@ import { buildClusterView } from './cluster-view.ts';
 import { assignCodeToAuditParts } from './portions.ts';
 import type { ScriptKind } from './reading-list.ts';
 import { describeAuditParts } from './review-parts.ts';
-import { selectExamples, summarizeChanges } from './summary.ts';
+import { selectExampleScripts, summarizeChanges } from './summary.ts';
 
 export function emitReviewDocuments(
   plan: Plan,
@@ -21,7 +21,7 @@ export function emitReviewDocuments(
 ): readonly EmittedFile[] {
   const title = buildDocumentTitle(plan);
   const emitter = createScriptEmitter(plan, templates);
-  const examples = selectExamples(plan);
+  const examples = selectExampleScripts(plan);
   const scripts = new Map(kinds.map(({ paths: [path = ''], text }) => [path, text]));
   for (const example of examples) {
     if (!scripts.has(example.path)) scripts.set(example.path, emitter.emit(example).text);

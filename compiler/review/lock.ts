@@ -4,7 +4,7 @@
 
 import { digestFilesExceptLock, type ManifestEntry } from '../bundle/manifest.ts';
 import { formatChangeList } from '../emit/changes/list.ts';
-import { removeValues } from '../emit/parts.ts';
+import { removeHeaderAndConstants } from '../emit/parts.ts';
 import { createScriptEmitter } from '../emit/scripts/script.ts';
 import type { Templates } from '../emit/templates.ts';
 import { sha256 } from '../io/sha256.ts';
@@ -30,7 +30,7 @@ export function formatLock(
   const { listChanges } = createScriptEmitter(plan, templates);
   const describeScript = ({ paths: [path = ''], text }: ScriptKind) => {
     const role = getScriptRole(path);
-    const heading = `script ${role === undefined ? path : jobs[role].file} sha256:${sha256(removeValues(text))}`;
+    const heading = `script ${role === undefined ? path : jobs[role].file} sha256:${sha256(removeHeaderAndConstants(text))}`;
     if (role === undefined) return heading;
     // Leave out the line number of each change, because any edit of a function would shift it.
     return `${heading}\n${formatChangeList(listChanges(role)).replace(/^# | {2}@\w+:\d+$/gmu, '')}`;

@@ -21,7 +21,7 @@ import {
   splitUsualFromOtherCode,
 } from './portions.ts';
 import { countLinesToRead, createReadingList } from './reading-list.ts';
-import { type ChangeSummary, selectExamples, summarizeChanges } from './summary.ts';
+import { type ChangeSummary, selectExampleScripts, summarizeChanges } from './summary.ts';
 
 /** The result of `plan review`, as --json prints it. */
 export interface ReviewResult {
@@ -63,7 +63,7 @@ export async function reviewBundle(
   const examples =
     plan === null
       ? selectOldReleaseExamples(bundle.plans, bundle.present, bundle.omitted)
-      : selectExamples(plan, (host) => !bundle.absent.includes(host));
+      : selectExampleScripts(plan, (host) => !bundle.absent.includes(host));
   const changes = summarizeChanges(examples, (path) => readRecoveryScript(bundle, path));
   const { usual, other } = splitUsualFromOtherCode(kinds, changes);
   const digests = listReviewDigests(bundle, sharedCode);

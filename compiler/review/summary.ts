@@ -38,7 +38,7 @@ export interface Example extends Pick<ScriptChanges, 'path' | 'similar'> {
  * Picks one example of each kind of script, preferably a copy that a typical recovery runs. Skips the scripts of hosts
  * for which `isPresent` returns false.
  */
-export function selectExamples(
+export function selectExampleScripts(
   plan: Plan,
   isPresent = (_host: string) => true,
 ): readonly (Example & Script)[] {

@@ -144,7 +144,7 @@ export const consequences: Readonly<Record<string, Describe>> = {
   'before.files': always(note('Every backup also contains these files.')),
 };
 
-export function describeSetting(inventory: InventoryText, setting: Setting): Consequence {
+export function describeSettingEffect(inventory: InventoryText, setting: Setting): Consequence {
   const describe = consequences[setting.key] ?? consequences[setting.key.replace(/\.\w+$/u, '')];
   if (describe === undefined) throw new Error(`${setting.key} has no description of its effect`);
   return describe(inventory, setting);

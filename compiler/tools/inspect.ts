@@ -80,7 +80,7 @@ export function* readToolFiles(tools: readonly FoundTool[]): Generator<ToolFile>
  * Finds the tools that a plan.json lists, and verifies their checksums. The directory tools/ is next to plan.json. In a
  * bundle of an earlier release, it is one level higher.
  */
-export function findPlannedTools(folder: string, tools: readonly BundledTool[]): Inspected {
+export function findToolsListedInPlan(folder: string, tools: readonly BundledTool[]): Inspected {
   const results = tools.map((tool): Result<{ tool: FoundTool }> => {
     const path = toolPath(tool);
     const places = [join(folder, path), join(folder, '..', path)];

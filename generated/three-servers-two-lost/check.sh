@@ -149,15 +149,15 @@ preflight() {
   record_evidence_of_partition
   require_quorum_lost "${SOURCE}"
   require_usable_restore_source
-  assess_swarm
+  choose_swarm_action
   require_unchanged_host_name
 }
 
 # Makes the restore plan from what the preflight checks have found, writes it to checked.json, and shows it.
-present_plan() {
+make_and_show_restore_plan() {
   local plan="${SCRATCH}/checked.json" orchestrator facts
   orchestrator=$(describe_swarm)
-  facts=$(describe_facts if-needed "${orchestrator}")
+  facts=$(describe_restore_plan_facts if-needed "${orchestrator}")
   derive_restore_plan <<<"${facts}" >"${plan}"
   explain_why_nodes_are_held "${plan}"
   if ! is_run_by_recover_sh && [[ -z "${OPTIONS['--skip-forecast']:-}" ]]; then show_restore_plan "${plan}"; fi
@@ -193,7 +193,7 @@ show_restore_plan() {
 require_expected_host_and_tools() {
   require_commands jq curl openssl getent ip
   require_base_tools
-  require_service_manager
+  require_orchestrator_installed
   require_host_address
   require_machine_id
 }
@@ -210,8 +210,8 @@ require_host_address() {
   require_hairpin_nat
 }
 
-# Exits if /etc/machine-id differs from the inventory's ID for this host. A replacement machine has a different ID, so a
-# machine without credentials is not checked. Once it has joined, the ID saved by record_machine_id is accepted too.
+# Exits if /etc/machine-id differs from the inventory's ID for this host. There are two exceptions, both for replacement
+# machines. A machine without credentials is not checked, and the ID saved by record_machine_id is accepted too.
 require_machine_id() {
   local actual='missing' recorded='none'
   if [[ -z "${MACHINE_ID}" ]] || ! has_generated_config .; then return; fi
@@ -266,7 +266,7 @@ get_hosts_by_machine_id() {
 # Prints the hosts whose address belongs to this machine. Looks up names in parallel, in case DNS is down too.
 get_hosts_by_address() {
   local own
-  # 127.0.1.1 counts as an own address, because Debian resolves a machine's own name to it.
+  # 127.0.1.1 counts as an address of this machine, because Debian resolves the machine's name to it.
   own=$(
     list_nat_addresses
     ip -o address | awk '{ sub("/.*", "", $4); print $4 } END { print "127.0.1.1" }'
@@ -285,12 +285,12 @@ print_host_if_at_addresses() {
 # == swarm/service.sh
 
 # Exits if Docker, which runs the Control Plane, is not installed.
-require_service_manager() { require_commands 'docker'; }
+require_orchestrator_installed() { require_commands 'docker'; }
 
 # Prints running or stopped for this host's Control Plane.
 get_service_state() {
   local containers
-  containers=$(get_containers) || return
+  containers=$(get_control_plane_containers) || return
   if [[ -n "${containers}" ]]; then echo running; else echo stopped; fi
 }
 
@@ -299,7 +299,7 @@ get_service_state() {
 get_stop_command() {
   local leader containers
   leader=$(probe_swarm_leader)
-  containers=$(get_containers)
+  containers=$(get_control_plane_containers)
   if [[ "${leader}" == 'elected' || -z "${containers}" ]]; then
     echo "docker service scale --detach ${SERVICE}=0"
   else
@@ -326,6 +326,7 @@ require_service_matches_inventory() {
 # Prints "docker service inspect" for this host's Control Plane, without waiting for the Swarm to find a leader.
 probe_own_service() { with_timeout 3 'docker' service inspect "${SERVICE}"; } 2>/dev/null
 
+# Exits unless a container has the inventory's data directory and ports. The argument is its JSON from "docker inspect".
 require_container_matches_inventory() {
   local container="$1"
   local sources environment config
@@ -401,14 +402,14 @@ has_mount_covering_data_dir() {
 
 # Prints `stopped` if another host's Control Plane is known to be stopped: its Swarm node is ready, and its service is
 # scaled to 0. Otherwise prints what was found, or `silent` if the service cannot be read.
-probe_remote_service() {
+probe_remote_control_plane() {
   local host="$1"
   local replicas node_state
   if ! replicas=$(probe_replicas "${SERVICE_OF["${host}"]}"); then
     echo silent
   elif [[ "${replicas}" != 0 ]]; then
     echo "its replica count is ${replicas}"
-  elif node_state=$(probe_service_node "${SERVICE_OF["${host}"]}") && [[ "${node_state}" == 'ready' ]]; then
+  elif node_state=$(probe_service_node_state "${SERVICE_OF["${host}"]}") && [[ "${node_state}" == 'ready' ]]; then
     echo stopped
   else
     echo "its node is ${node_state:-silent}"
@@ -448,15 +449,15 @@ is_own_address() {
   return 1
 }
 
-# Prints how to declare that an address reaches this machine through NAT.
+# Prints advice for an operator whose machine is behind NAT: add its address to /etc/plan-nat-addresses.
 print_nat_advice() {
   local address="$1"
   echo "If a router translates ${address} to this machine (NAT): echo ${address} | tee -a /etc/plan-nat-addresses"
 }
 
 # Exits unless this machine can connect to its own translated address (hairpin NAT). The scripts reach this host's API
-# and etcd at that address, but not every router allows it. A refused connection is accepted if the API's port is closed
-# on loopback too, because the Control Plane is then simply stopped.
+# and etcd at that address, but not every router supports such connections. A refused connection passes if the API's
+# port is closed on loopback too, because the Control Plane is then simply stopped.
 require_hairpin_nat() {
   local port
   port=$(probe_port "${API_URL}")
@@ -472,7 +473,7 @@ require_hairpin_nat() {
 
 # Exits unless Docker's data directory is writable, and the clock is within the validity of the Swarm certificate. With
 # the argument `force-new-cluster`, an expired certificate may pass, because forcing a new Swarm cluster renews it. The
-# directory is read from daemon.json, because "docker info" needs a running Docker, and takes 20 s without a leader.
+# path is read from daemon.json, because "docker info" needs a running Docker, and takes 20 s without a leader.
 require_usable_machine() {
   local purpose="${1:-}"
   local docker_root='' certificate
@@ -489,9 +490,9 @@ require_usable_machine() {
     'if the time is wrong, set the clock (timedatectl), run systemctl restart docker, then run this script again. If the clock is right, do not restart Docker: see errors.md'
 }
 
-# Succeeds if the Swarm certificate has expired, but "docker swarm init --force-new-cluster" can still renew it. (A
-# Swarm without a leader renews no certificates itself.) That command needs this manager to be still running, because
-# Docker cannot restart a manager whose certificate has expired.
+# Succeeds if the Swarm certificate has expired, but "docker swarm init --force-new-cluster" can still renew it. That
+# works only while this manager is still running, because Docker cannot restart a manager with an expired certificate. A
+# Swarm without a leader does not renew certificates by itself.
 can_renew_expired_swarm_cert() {
   local certificate="$1"
   local end now DOCKER_INFO
@@ -569,8 +570,8 @@ require_enough_virtual_memory() {
 # == swarm/docker.sh
 
 # Runs a Docker command, and retries it on failure, because a Swarm is unreliable for a minute after it loses managers.
-# A command that has taken effect despite its error is not repeated. Permanent errors end the script. They are
-# recognized by their text, because Docker has no separate exit status for them.
+# A command is not repeated if it has taken effect despite its error. A permanent error, such as "not found", ends the
+# script. Such errors are recognized by their text, because Docker has no separate exit status for them.
 docker_retry() {
   local error_file="${SCRATCH}/docker-error.${BASHPID}" limit="${DEADLINE_SWARM}"
   local output error deadline now spec_before LAST_STATE reported=''
@@ -613,7 +614,7 @@ get_docker_info() {
 }
 
 # Prints the IDs of the running containers of this host's Control Plane.
-get_containers() { docker_retry ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
+get_control_plane_containers() { docker_retry ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
 
 # Prints the newest container of this host's service as JSON, or nothing if there is none.
 get_latest_container() {
@@ -631,14 +632,14 @@ get_latest_container() {
 
 get_service_names() { docker_retry service ls --format '{{.Name}}'; }
 
-# Prints a service's replica count. It does not wait for the Swarm to find a leader.
+# Prints a Swarm service's replica count. Gives up after 3 s, rather than wait for the Swarm to find a leader.
 probe_replicas() {
   local service="$1"
   with_timeout 3 'docker' service inspect "${service}" | jq -ne 'input[0].Spec.Mode.Replicated.Replicas | numbers'
 } 2>/dev/null
 
 # Prints all Swarm nodes as a JSON array.
-get_nodes() {
+get_swarm_nodes() {
   local listing
   local -a ids
   listing=$(docker_retry node ls --quiet)
@@ -652,7 +653,7 @@ probe_swarm_leader() {
   local leaderless='does not have a leader|no elected cluster leader|deadline ?exceeded|code = (unavailable|canceled)'
   local no_manager='not a swarm manager|swarm is encrypted|certificates have expired'
   error=$(docker_once node ls --quiet 2>&1 >/dev/null) || status=$?
-  if ! has_expected_outcome "^124 |^1 .*(${leaderless}|${no_manager})" "${status}" "${error}"; then
+  if ! has_valid_answer "^124 |^1 .*(${leaderless}|${no_manager})" "${status}" "${error}"; then
     printf '%s\n' "${error}" >&2
     return "${status}"
   fi
@@ -662,12 +663,13 @@ probe_swarm_leader() {
 # == swarm/repetition.sh
 # Decides whether to retry a Docker command after a timeout, when the command may have taken effect anyway. Most
 # commands are safe to repeat. The exceptions are:
-# - service update: a second --force restarts the service again, and a second --constraint-add adds a duplicate. After a
-#   second --mount-add, Swarm never schedules the task that is waiting for a lost server.
-# - swarm leave, node update --label-rm, service create and service rm, which fail the second time.
+# - service update --force, which would restart the service again
+# - service update --constraint-add, which would add a duplicate
+# - service update --mount-add, after which a lost server's service would never start when the server returns
+# - swarm leave, node update --label-rm, service create and service rm, which fail the second time
 
-# Prints a service's spec before an update that must not run twice. After a timeout, a changed spec shows that the
-# update has taken effect. For any other Docker command, prints nothing.
+# Prints a service's current spec if the arguments are a "docker service update" that must not run twice. Otherwise
+# prints nothing. If the update times out, the caller compares the specs to learn whether it has taken effect.
 get_spec_before_update() {
   local unrepeatable='^service update (.* )?--(force|constraint-add|mount-add) '
   if [[ "$*" =~ ${unrepeatable} ]]; then
@@ -730,6 +732,7 @@ has_marker_file() {
   [[ -e "${RUN_DIR}/${name}" ]]
 }
 
+# Tells the operator that this script has nothing left to do, and exits with status 0.
 exit_already_done() {
   if [[ -n "${PLAN_SCRATCH:-}" ]]; then exit 0; fi # the calling phase prints the message
   if is_run_by_recover_sh; then info 'Already done'; else info "Already done. Next: ${NEXT}"; fi
@@ -737,17 +740,17 @@ exit_already_done() {
 }
 
 # Succeeds if this bundle may continue the recovery with the given ID. The recovery must have begun on RECOVERY_HOST,
-# with this bundle or with a bundle that differs only in its timeouts. Such bundles have different IDs (PLAN), but share
-# the digest PLAN_FAMILY, which is part of each new recovery ID.
+# with this bundle or with a bundle that differs only in its timeouts. Changing a timeout changes a bundle's ID (PLAN),
+# but not its digest PLAN_FAMILY. So each new recovery ID includes that digest.
 is_recovery_of_this_bundle() {
   local recovery_id="$1"
   [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ ]] \
     || [[ "${recovery_id}" =~ ^"${CLUSTER}-${RECOVERY_HOST}"-[0-9a-f]+-[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
 }
 
-# Lets a bundle that was recompiled with other timeouts continue a recovery in progress. Recovery directories are named
-# after PLAN, the bundle's ID. So this sets PLAN to the ID of the bundle that began the recovery.
-use_plan_id_of_current_recovery() {
+# Sets PLAN, the bundle's ID, to the ID of the bundle that began the current recovery. Recovery directories are named
+# after PLAN. So a bundle that was recompiled with other timeouts needs the earlier ID to continue that recovery.
+use_bundle_id_of_current_recovery() {
   local directory
   directory=$(get_current_recovery_dir plan-recovery)
   if [[ "${directory}" =~ -[0-9]+$ ]] && is_recovery_of_this_bundle "$(<"${directory}/id")"; then
@@ -759,7 +762,7 @@ use_plan_id_of_current_recovery() {
 # Sets RUN_DIR to this bundle's highest-numbered recovery directory, plan-recovery/PLAN-N. If none exists, N is 1.
 select_latest_recovery_dir() {
   local directory latest=1
-  use_plan_id_of_current_recovery
+  use_bundle_id_of_current_recovery
   for directory in "plan-recovery/${PLAN}"-*; do
     if [[ "${directory#"plan-recovery/${PLAN}-"}" =~ ^[1-9][0-9]*$ ]] && ((BASH_REMATCH[0] > latest)); then
       latest="${BASH_REMATCH[0]}"
@@ -768,10 +771,11 @@ select_latest_recovery_dir() {
   RUN_DIR="plan-recovery/${PLAN}-${latest}"
 }
 
+# Sets RUN_DIR to the directory for a new recovery, by adding 1 to the number at the end of its name.
 select_next_recovery_dir() { RUN_DIR="plan-recovery/${PLAN}-$((${RUN_DIR##*-} + 1))"; }
 
 # Exits unless any rollback on this host has finished, and no cluster from an unfinished recovery is running. Sets
-# RUN_DIR for phase 1. A recovery in progress is continued, but a new one begins if the latest has reached phase 4.
+# RUN_DIR for phase 1, which continues the latest recovery. If that recovery has reached phase 4, a new one begins.
 select_recovery_dir_for_phase_1() {
   local state
   select_latest_recovery_dir
@@ -840,7 +844,7 @@ require_no_partial_rollback() {
 # with first, because the etcd data that it has set aside may be the only complete copy.
 require_no_unfinished_recovery() {
   local directory host command='bash recover.sh'
-  for directory in plan-recovery/*-*; do # the pattern skips snapshots/, which may be a hung mount
+  for directory in plan-recovery/*-*; do # avoids snapshots/, which may be a network mount that hangs
     if [[ "${directory}" == "${RUN_DIR}" ]] || ! is_unfinished_recovery_dir "${directory}"; then continue; fi
     host=$(get_host_of_recovery "${directory##*/}")
     if is_one_of "${host}" "${OTHER_SERVERS[@]}"; then command+=" --recovery-host ${host}"; fi
@@ -877,11 +881,11 @@ is_unfinished_recovery_dir() {
 get_recovery_id_from_etcd() { etcdctl_timed get --print-value-only plan-recovery; }
 
 # == progress.sh
-# Works out how far a recovery has come on this host, from the marker files in its directory. Several files can each
-# prove that a stage was reached, so deleting one by accident does not repeat the stage. The file names of earlier
-# releases are recognized too.
+# Works out how far a recovery has come on this host, from the marker files in the recovery's directory. Any one of
+# several files proves that a stage was reached. So a stage is not repeated if someone deletes a file by accident. The
+# file names of earlier releases are recognized too.
 
-# Succeeds if any of the given jobs (kinds of script, such as `verify`) has finished in a recovery's directory.
+# Succeeds if a recovery's directory shows that any of the given jobs has finished. A job is a script, such as `verify`.
 has_finished_job() {
   local directory="$1" job
   for job in "${@:2}"; do
@@ -947,20 +951,20 @@ get_recovery_stage() {
   fi
 }
 
-# Succeeds if phase 4 has allowed the Control Plane to start on this host, by creating the start guard's directory,
-# joined/RECOVERY_ID. Rejoining hosts create that directory too. So this also requires the file `source`, which only the
-# recovery host has.
+# Succeeds if phase 4 has allowed the Control Plane to start on this host. Phase 4 does so by creating the directory
+# joined/RECOVERY_ID for the start guard. Hosts that rejoin create that directory too. So this function also looks for
+# the marker file `source`, which only the recovery host has.
 has_allowed_restored_etcd_start() {
   local directory="$1"
   [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
 }
 
-# Prints the directory of the latest recovery under plan-recovery/, or nothing. Any bundle may have begun that recovery.
-# "Latest" goes by modification time, because recovery numbers restart at 1 on a rebuilt recovery host.
+# Prints the directory of the latest recovery under plan-recovery/, whichever bundle began it, or nothing. Recoveries
+# are compared by modification time, because their numbers restart at 1 on a rebuilt recovery host.
 get_current_recovery_dir() {
   local parent="$1"
   local directory current=''
-  for directory in "${parent}"/*-[0-9]*; do # the pattern skips snapshots/, which may be a hung mount
+  for directory in "${parent}"/*-[0-9]*; do # avoids snapshots/, which may be a network mount that hangs
     if [[ ! -e "${directory}/id" || -e "${directory}/superseded" ]]; then continue; fi
     if [[ -z "${current}" || "${directory}/id" -nt "${current}/id" ]]; then current="${directory}"; fi
   done
@@ -992,12 +996,12 @@ has_started_restored_cluster() { has_recovery_stage started finished; }
 
 # Exits unless the etcd credentials in the data directory, or in an extracted backup, are this host's own. Exports the
 # credentials for etcdctl.
-require_credentials() {
+require_own_etcd_credentials() {
   local directory="$1" fix="$2"
   local damage
   damage=$(describe_damaged_credentials "${directory}")
   if [[ -n "${damage}" ]]; then
-    require_ca_certificate "${directory}"
+    require_intact_ca_certificate "${directory}"
     die 78 "${damage}" "${fix}"
   elif ! load_credentials "${directory}"; then
     die 78 "${directory}/generated.config.json is missing or has no etcd credentials" "${fix}"
@@ -1008,8 +1012,8 @@ require_credentials() {
   fi
 }
 
-# Prints an error message that names the empty or truncated credential files in a data directory, or nothing. The
-# Control Plane does not fsync these files, so a power cut soon after a join can damage them.
+# Prints an error message if any credential file in a data directory is empty or truncated. The Control Plane does not
+# fsync these files, so a power cut soon after the host has joined can damage them.
 describe_damaged_credentials() {
   local directory="$1"
   local damaged
@@ -1018,8 +1022,8 @@ describe_damaged_credentials() {
   echo "the credentials in ${directory} are empty or incomplete (${damaged}), so the Control Plane cannot start here. A power cut soon after a join can cause this"
 }
 
-# Exits if ca.crt is the only damaged credential file. The fix is simple then, because any other host has the same file.
-require_ca_certificate() {
+# Exits if ca.crt is the only damaged credential file. That case has a simple fix: copy the file from any other host.
+require_intact_ca_certificate() {
   local directory="$1"
   local damaged
   damaged=$(list_damaged_credential_files "${directory}")
@@ -1029,6 +1033,7 @@ require_ca_certificate() {
   fi
 }
 
+# Prints the names of the empty or truncated credential files in a data directory, separated by commas.
 list_damaged_credential_files() {
   local directory="$1"
   local file damaged=''
@@ -1070,7 +1075,7 @@ require_valid_certificates() {
   require_signed_certificate "${directory}" ca \
     'copy certificates/ca.crt from another host of the cluster or from a backup archive, then run this script again'
   for name in etcd-user etcd-server; do
-    fix=$(get_certificate_fix "${directory}" "${name}")
+    fix=$(get_certificate_repair_advice "${directory}" "${name}")
     require_signed_certificate "${directory}" "${name}" "${fix}"
     certified_key=$(openssl x509 -noout -pubkey -in "${directory}/${name}.crt")
     public_key=$(get_openssl_output pkey -pubout -in "${directory}/${name}.key")
@@ -1082,9 +1087,9 @@ require_valid_certificates() {
   done
 }
 
-# Prints advice on replacing a bad certificate and its key. Restoring a whole backup is not suggested, because that
-# would discard this host's newer etcd data. The scripts also refuse a restore while the cluster has quorum.
-get_certificate_fix() {
+# Prints advice on replacing a bad certificate and its key. The advice is never to restore a whole backup, which would
+# discard this host's newer etcd data. Besides, the scripts refuse to restore while the cluster has quorum.
+get_certificate_repair_advice() {
   local directory="$1" name="$2"
   local record="${DATA_DIR}/plan-recovery/backup" archive=''
   if ! is_one_of "${directory}" certificates "${DATA_DIR}/certificates"; then
@@ -1115,7 +1120,7 @@ require_working_openssl() {
   local error
   if ! error=$(openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 2>&1 >/dev/null); then
     die 69 "could not check the certificates, because openssl fails here: ${error:0:500}" \
-      'correct its configuration (openssl.cnf), then run this script again'
+      'correct the configuration of openssl (openssl.cnf), then run this script again'
   fi
 }
 
@@ -1141,15 +1146,15 @@ get_ca_fingerprint() {
 
 # == members.sh
 
-# Calls one of etcd's HTTP endpoints. They work without quorum, because they need only a client certificate. etcdctl
-# would need a login, which etcd cannot accept without quorum.
+# Calls one of etcd's HTTP endpoints. These work without quorum, because they need only a client certificate. etcdctl
+# does not, because it must log in, and a login needs quorum.
 etcd_http_request() {
   local seconds="$1"
   http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
 }
 
 # Asks the etcd member at a client URL whether it has a leader. Prints yes, no, or silent if there is no usable answer.
-probe_leader() {
+probe_etcd_has_leader() {
   local client_url="$1"
   local health
   health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") \
@@ -1177,9 +1182,9 @@ get_revision_from_metrics() {
     | awk '$1 == "etcd_debugging_mvcc_current_revision" { printf "%.0f\n", $2; found = 1 } END { exit !found }'
 }
 
-# Prints an etcd member's revision, read from its peer port. This works even if the client port does not answer yet: a
-# member serves clients only after it has first had a leader.
-get_revision_from_peer() {
+# Prints an etcd member's revision, read from its peer port. This works even if the member has had no leader since it
+# started. Its client port does not answer in that state.
+get_revision_from_peer_port() {
   local peer_url="$1"
   etcd_http_request "${DEADLINE_ETCD}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
     | jq -ne 'input.header.revision | numbers' 2>/dev/null
@@ -1215,14 +1220,14 @@ probe_server() {
 probe_server_at_urls() {
   local api_url="$1" client_url="$2" peer_url="$3"
   local has_leader api_state='silent' voters revision
-  has_leader=$(probe_leader "${client_url}") || return
+  has_leader=$(probe_etcd_has_leader "${client_url}") || return
   if [[ "${has_leader}" == 'silent' ]]; then api_state=$(probe_api "${api_url}" 2) || return; fi
 
   if [[ "${has_leader}" == 'yes' || "${api_state}" == 'serving' ]]; then
     echo serving
   elif voters=$(get_known_voters "${peer_url}"); then
     if [[ "${has_leader}" == 'silent' ]] || ! revision=$(get_revision_from_metrics "${client_url}"); then
-      revision=$(retry_once get_revision_from_peer "${peer_url}") || revision='unknown'
+      revision=$(retry_once get_revision_from_peer_port "${peer_url}") || revision='unknown'
     fi
     echo "running ${revision} ${voters} ${has_leader}"
   else
@@ -1266,14 +1271,14 @@ get_other_servers_in_state() {
 # ==== 2. Addresses ====================================================================================================
 
 # == new-addresses.sh
-# A host has "moved" if its IP address differs from the inventory's. Each script begins by writing the new address into
-# its variables, so that other functions need not handle moves.
+# A host has "moved" if its IP address differs from the inventory's. Each script first writes the new addresses into its
+# variables, so that other functions need not handle moves.
 #
 # A script learns of moves from --address and --moved, from the API's list of hosts, and from plan-recovery/addresses.
-# Each script saves the moves that it knows of in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
+# Each script saves the known moves in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
 
-# Updates the address variables of hosts whose IP address has changed. The changes saved in plan-recovery/addresses
-# apply first, then --moved and --address. The arguments are the data directories in which to look for that file.
+# Updates the address variables of hosts whose IP address has changed. Reads the file plan-recovery/addresses, and then
+# the options --moved and --address, which override it. The arguments are the data directories that may have that file.
 load_new_addresses() {
   local directory host former address move
   local moves="${OPTIONS[--moved]:-}"
@@ -1281,7 +1286,7 @@ load_new_addresses() {
   for directory in "$@"; do
     if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
     while read -r host former address; do
-      # Skip a saved change if the inventory no longer has the former address: this bundle was compiled after the move.
+      # Skip a saved move if the inventory lacks the former address, because the bundle was then compiled after it.
       if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then set_host_address "${host}" "${address}"; fi
     done <"${directory}/plan-recovery/addresses"
     break
@@ -1345,8 +1350,8 @@ has_moved() {
   [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
 }
 
-# Succeeds if this host's certificates and configuration may contain an old IP address: the host has moved, or --address
-# was given. --address counts even if it matches the inventory, which may be newer than those files.
+# Succeeds if this host has moved, or --address was given. Its certificates and configuration may then have an old IP
+# address. --address counts even if it matches the inventory, because the inventory may be newer than those files.
 has_own_address_changed() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
 
 # Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host whose IP address differs from the one in the inventory.
@@ -1387,7 +1392,7 @@ probe_api() {
 etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
 
 # Runs etcdctl with a timeout in seconds. On failure, saves etcdctl's arguments and the calling line numbers in a file.
-# report_failed_read uses that file to name the failed request.
+# exit_after_failed_query uses that file to name the failed request.
 etcdctl_within() {
   local seconds="$1"
   local limit status=0
@@ -1420,8 +1425,7 @@ get_etcd_key_prefix() {
   printf '%s\n' "${key%"${suffix}"}"
 }
 
-# Caches the prefix of the Control Plane's etcd keys in KEY_ROOT. That saves an etcd request and login on each later
-# read.
+# Caches the prefix of the Control Plane's etcd keys in KEY_ROOT, so that later reads need not look it up again.
 load_etcd_key_prefix() {
   KEY_ROOT=$(retry_once get_etcd_key_prefix) || die_timed_out "etcd at ${RECOVERY_ETCD} does not answer" 'run this script again'
 }
@@ -1451,7 +1455,7 @@ require_recoverable_host() {
   local directory="${1:-${DATA_DIR}}"
   require_enough_virtual_memory
   require_etcd_tools 'etcd' 'etcdctl' 'etcdutl'
-  require_credentials "${directory}" "restore a backup archive of ${HOST}: bash recover.sh --from FILE"
+  require_own_etcd_credentials "${directory}" "restore a backup archive of ${HOST}: bash recover.sh --from FILE"
   require_valid_certificates "${directory}/certificates"
   # A new address need not be in the certificate yet, because phase 3 signs a new certificate for it.
   if ! has_own_address_changed; then require_address_in_certificate "${directory}/certificates"; fi
@@ -1502,8 +1506,8 @@ select_restore_source() {
   if [[ -n "${BACKUP_FILE}" ]]; then load_backup; fi
 }
 
-# Exits if another server's etcd is running, so that the operator is not told to restore a backup here. That server has
-# newer data, and may already have been recovered. Without certificates, this machine can only test for open peer ports.
+# Exits if another server's etcd is running. That server has newer data than any backup, and may already have been
+# recovered, so no backup should be restored here. Without certificates, this machine can only test for open peer ports.
 require_no_other_etcd_running() {
   local host listening
   local -a peer_urls=()
@@ -1517,8 +1521,8 @@ require_no_other_etcd_running() {
   done
 }
 
-# Succeeds if an earlier recovery with this bundle has started the Control Plane and was not rolled back. If quorum is
-# then lost again, this host's data is newer than the snapshot that the inventory names.
+# Succeeds if an earlier recovery with this bundle has started the Control Plane and was not rolled back. The snapshot
+# that the inventory names is then older than this host's data, and is no longer used.
 has_earlier_recovery_started_cluster() {
   local directory stage
   for directory in "plan-recovery/${PLAN}"-*; do
@@ -1529,7 +1533,7 @@ has_earlier_recovery_started_cluster() {
   return 1
 }
 
-# Exits if --from names different data than phase 2 has already restored.
+# Exits if phase 2 has already restored data, and --from now asks for something else.
 require_unchanged_restore_source() {
   local restored
   restored=$(<"${RUN_DIR}/source")
@@ -1575,7 +1579,7 @@ require_usable_restore_source() {
   if [[ -n "${BACKUP_FILE}" ]]; then require_room_to_restore; fi
   if [[ "${SOURCE}" == 'backup' ]]; then
     require_installed_version_fits_backup
-    require_highest_revision "${BACKUP_REVISION}"
+    require_no_newer_data_elsewhere "${BACKUP_REVISION}"
     require_backup_voters_fenced
     own_revision=$(get_own_revision)
     if ((${own_revision:-0} > BACKUP_REVISION)); then
@@ -1584,13 +1588,13 @@ require_usable_restore_source() {
   elif [[ "${SOURCE}" == 'local' ]]; then
     require_usable_local_etcd_data
     LOCAL_BACKUPS=$(list_backups_by_revision)
-    # The revision to restore may still be unknown. Phase 1 then compares it with the other servers and the backups,
-    # before anything is stopped.
+    # The revision of this host's data may still be unknown. In that case, phase 1 compares it with the other servers
+    # and the backups, before anything is stopped.
     if [[ -n "${BACKUP_FILE}" ]]; then
       own_revision=$(get_own_revision)
       if ((BACKUP_REVISION > ${own_revision:-0})); then require_installed_version_fits_backup; fi
     elif [[ "${REVISION_OF["${HOST}"]}" != 'unknown' ]]; then
-      require_highest_revision "${REVISION_OF["${HOST}"]}"
+      require_no_newer_data_elsewhere "${REVISION_OF["${HOST}"]}"
       if ! is_own_data_requested; then require_no_newer_backup "${REVISION_OF["${HOST}"]}" "${LOCAL_BACKUPS}"; fi
     fi
   fi
@@ -1674,7 +1678,7 @@ is_file_locked() {
 # ==== 5. State ========================================================================================================
 
 # == set-aside.sh
-# A recovery deletes no data. Whatever it replaces is moved to RUN_DIR/before, from where a rollback can put it back.
+# A recovery deletes no data. It moves the old files into the directory RUN_DIR/before, so a rollback can put them back.
 
 # Prints a digest of the names, inodes, sizes and modification times of the files in an etcd data directory. Renaming
 # the directory does not change the digest, but writing, replacing or deleting a file does.
@@ -1741,8 +1745,8 @@ require_valid_fenced_option() {
 # == former-addresses.sh
 # Finds etcd members and certificates that still use a host's old IP address after that address has changed.
 
-# Exits unless etcd has stopped at the former address of every server that has moved. The old machine could still be
-# running in the old cluster. The other checks would miss it, because they probe only the new address.
+# Exits unless etcd has stopped at the former address of every server that has moved. The machine at that address could
+# still be running the old cluster. The other checks would miss that machine, because they probe only the new address.
 require_no_etcd_at_old_addresses() {
   local seconds="${1:-1.3}" # allows for one lost packet
   local host former url listening fix
@@ -1786,6 +1790,7 @@ is_certificate_for_old_address() {
 # Finds the files that the Control Plane needs outside its data directory, such as TLS certificates. They are taken from
 # this machine, or else from this host's backup archive.
 
+# Succeeds if a backup archive has been extracted, and can supply files that this machine lacks.
 has_archive_files() { [[ -n "${ARCHIVE_DIR:-}" ]]; }
 
 is_rehearsing_as_new_machine() { [[ -n "${NEW_MACHINE:-}" ]]; }
@@ -1828,7 +1833,7 @@ get_backup_metadata() {
 require_valid_api_certificates() {
   local installed paths path file
   if ! installed=$(list_tls_files); then
-    warn "could not list the TLS files of ${SERVICE}, so this checks only the TLS files listed in the inventory or the backup"
+    warn "could not list the TLS files of ${SERVICE}, so the script checks only the TLS files listed in the inventory or the backup"
     installed=''
   fi
   paths=$(
@@ -1861,8 +1866,8 @@ has_expired_certificate() {
 }
 
 # Checks that the API's certificate covers this host's new address. The scripts cannot reissue the certificate, because
-# only the operator's CA can sign it. It is not known which of the TLS files is the server certificate. So this exits if
-# some file covers the old address and no file covers the new address.
+# only the operator's CA can sign it. It is not known which of the TLS files is the server certificate. So the check
+# fails if some file covers the old address and no file covers the new address.
 require_api_cert_for_new_address() {
   local paths="$1"
   local path file outdated=''
@@ -1891,8 +1896,8 @@ map_container_paths() {
     | max_by(.Destination | length) | values | .Source + $path[(.Destination | length):]'
 }
 
-# Prints the newest container of this host's service as JSON, or nothing if there is none. Unlike get_latest_container,
-# it does not wait for Docker.
+# Prints the newest container of this host's Control Plane as JSON, or nothing if there is none. Unlike
+# get_latest_container, this does not retry if Docker fails.
 inspect_own_container() {
   local id
   id=$(docker_once ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}") || return
@@ -1929,9 +1934,9 @@ list_tls_files_in_config() {
 
 # == etcd-server.sh
 
-# Starts a standalone etcd on a data directory, with the same size limits as the Control Plane's embedded etcd, and
-# points etcdctl at it. The peer port listens only on loopback, so no member of the old cluster can connect. Returns 1
-# if etcd exits; get_etcd_failure then says why.
+# Starts a standalone etcd on a data directory, and makes it etcdctl's endpoint. The size limits are those of the
+# Control Plane's embedded etcd. The peer port listens only on loopback, so no member of the old cluster can connect.
+# Returns 1 if etcd exits; get_etcd_fatal_error then says why.
 start_temporary_etcd() {
   local log_file="$1" directory="$2" listen_url="$3" client_url="$4"
   local certificates="${ETCDCTL_CACERT%/*}" megabytes
@@ -1946,7 +1951,7 @@ start_temporary_etcd() {
     --quota-backend-bytes 8589934592 --max-txn-ops 2048 --max-request-bytes 10485760
     --heartbeat-interval 20 --election-timeout 200
   )
-  megabytes=$(du -sm -- "${directory}" | cut -f 1) || abort # etcd reads its whole database before it answers
+  megabytes=$(du -sm -- "${directory}" | cut -f 1) || abort # a larger database needs a longer wait
   log_change "etcd ${arguments[*]}"
   etcd "${arguments[@]}" >"${log_file}" 2>&1 &
   ETCD_PID="$!"
@@ -2013,7 +2018,7 @@ restore_snapshot() {
   cluster_token="${PLAN}.$(openssl rand -hex 6)" || return
   size=$(get_file_size "${file}") || return
   # Skip the checksum test if the snapshot has already been verified. Also skip it for a raw copy of member/snap/db,
-  # which has no checksum. The size of a raw copy is a multiple of 512 bytes.
+  # which has no checksum. A raw copy is recognized by its size, a multiple of 512 bytes.
   if ((size % 512 == 0)) || [[ -v IS_SNAPSHOT_VERIFIED ]]; then options=(--skip-hash-check "${options[@]}"); fi
   run with_timeout "${DEADLINE_TRANSFER}" etcdutl snapshot restore "${file}" --data-dir "${directory}" \
     --name "${HOST}" --initial-cluster "${HOST}=${PEER_URL}" --initial-advertise-peer-urls "${PEER_URL}" \
@@ -2071,7 +2076,7 @@ assess_quorum_from_probes() {
 require_quorum_lost() {
   local source="$1"
   local service_state stop_command fix
-  require_no_leader
+  require_no_etcd_leader
 
   # If the inventory had the wrong ports, a healthy cluster would look unreachable too. So this host counts as down only
   # if its service really is stopped.
@@ -2087,7 +2092,7 @@ require_quorum_lost() {
   fi
 
   # Rarely: no server can report the voting members
-  if ! is_one_of running "${STATE_OF[@]}" && ! has_marker_file id; then require_no_serving_client; fi
+  if ! is_one_of running "${STATE_OF[@]}" && ! has_marker_file id; then require_no_client_host_api_up; fi
 
   # This host cannot vote if its certificate lacks its new address, because the old members then reject it.
   if is_certificate_for_old_address; then STATE_OF["${HOST}"]='moved'; fi
@@ -2119,7 +2124,7 @@ get_quorum_not_lost_advice() {
 }
 
 # Exits unless etcd has stopped at the former address of every server that has moved.
-# Then probes the given servers, with a connection timeout of `seconds`, and decides whether quorum is lost.
+# Then probes the given servers, and decides whether quorum is lost. The second argument is the connection timeout.
 assess_quorum_of_servers() {
   local servers="$1" seconds="${2:-}"
   require_no_etcd_at_old_addresses "${seconds}"
@@ -2132,7 +2137,7 @@ assess_quorum_of_servers() {
 }
 
 # Exits if the latest probes have found a server that has a leader, or might have one.
-require_no_leader() {
+require_no_etcd_leader() {
   local host="${QUORUM_HOSTS%% *}"
   if [[ "${QUORUM_VERDICT}" == 'kept' ]] && has_marker_file id; then
     die 78 "${host} has a leader: continuing would cause split brain" \
@@ -2153,18 +2158,18 @@ require_no_majority() {
   if [[ "${QUORUM_VERDICT}" != 'lost' ]]; then die 78 "${QUORUM_HOSTS} can elect a leader: ${TALLY}" "${fix}"; fi
 }
 
-# Exits if a voting member is not in this bundle's inventory, because the scripts could not probe that server, ask for
-# it to be fenced, or keep it stopped.
+# Exits if a voting member is not in this bundle's inventory. The scripts could neither probe such a server, nor have it
+# fenced, nor keep it stopped.
 require_server_in_inventory() {
   local name="$1"
   if ! is_one_of "${name}" "${SERVERS[@]}"; then
     die 78 "${name} is a server of this cluster, but not in this bundle's inventory" \
-      'use a current bundle, or add it to the inventory as a server and compile again'
+      'use a current bundle, or add that server to the inventory and compile again'
   fi
 }
 
 # Exits if another running server has, or might have, newer data than this revision.
-require_highest_revision() {
+require_no_newer_data_elsewhere() {
   local revision="$1"
   local running host first=''
   if has_marker_file id; then first='roll back here with rollback.sh, then '; fi
@@ -2187,16 +2192,19 @@ require_highest_revision() {
 # TALLY is a phrase that says how many voting members can run.
 jq_assess_server_probes() {
   jq '
-    # The rule that decides whether quorum is lost, for phases 1 to 4 and triage.sh. Tests make watch.sh agree.
+    # The rule that decides whether quorum is lost, for phases 1 to 4 and triage.sh.
+    # watch.sh has its own version of the rule, and tests check that the two agree.
     # The input lists every server as {id, state, voters}. `state` is a result of probe_server, or `startable` for a
     # stopped member with intact data. `voters` is the list of voting members that the server reports, or null.
 
     def quorum_size: length / 2 | floor + 1;
+    # Returns the IDs of the servers that are in any of the given states.
     def ids_in(states): map(select(.state | IN(states)).id);
 
     # Returns each server'\''s list of voting members, because the servers can disagree. If no server reports a list,
     # returns the inventory'\''s servers as the only list.
     def reported_voter_lists: [.[].voters | values] as $lists | if $lists == [] then [map(.id)] else $lists end;
+    # Returns the voting members that are not in the inventory.
     def list_unknown_voters: (reported_voter_lists | add | unique) - map(.id) - ["(unstarted)"];
 
     # Counts the voting members that can run. Servers may report different member lists, and quorum is lost only
@@ -2239,7 +2247,7 @@ jq_assess_server_probes() {
 
 # Prints the facts for the restore plan as JSON. The first argument says whether phase 3 invalidates old etcd auth
 # tokens: never, always or if-needed. Further arguments are JSON objects with facts about the orchestrator.
-describe_facts() {
+describe_restore_plan_facts() {
   local invalidate_tokens="$1" extras=("${@:2}")
   local hosts uptime now progress addresses options decisions backup earlier databases
   local digest='' is_new='true' leader_seen=''
@@ -2247,14 +2255,14 @@ describe_facts() {
   uptime=$(get_uptime)
   progress=$(describe_recovery_progress)
   addresses=$(format_new_addresses)
-  # Only a stopped etcd gets a digest of its files. A running etcd may rewrite them without changing any key, so its
-  # data is identified by its revision instead.
+  # A checksum of etcd's files identifies the data only if etcd is stopped. A running etcd may rewrite its files without
+  # changing any key, so its revision is used instead.
   if [[ "${OWN_STATE}" != 'running' ]]; then digest=$(get_data_digest etcd); fi
   options=$(list_options_affecting_plan)
   decisions=$(get_lost_host_decisions)
   backup=$(describe_backup)
   earlier=$(describe_earlier_attempt)
-  databases=$(describe_databases)
+  databases=$(describe_nodes_in_restore_data)
   now=$(date +%s)
   if has_generated_config . && ! has_marker_file new-machine; then is_new='false'; fi
   if [[ -e plan-recovery/leader-seen ]]; then leader_seen=$(<plan-recovery/leader-seen); fi
@@ -2288,18 +2296,18 @@ describe_hosts() {
       state="${OWN_STATE}"
       if has_own_address_changed; then marks+=' moved'; fi
     elif [[ "${state}" == 'unreachable' ]] && has_marker_file id; then
-      service_state=$(probe_remote_service "${host}")
+      service_state=$(probe_remote_control_plane "${host}")
     fi
     if [[ "${service_state}" == 'stopped' ]]; then marks+=' stopped'; fi
     if has_moved "${host}" && ! is_listed "${host}" "${SAVED_ADDRESS_CHANGES}"; then marks+=' moving'; fi
     echo "server ${host} ${state} ${REVISION_OF["${host}"]} ${VOTERS_OF["${host}"]} ${HAS_LEADER_OF["${host}"]}${marks}"
   done
-  query_each_in_parallel "${CLIENTS[*]}" describe_client | sed 's/^/client /'
+  query_each_in_parallel "${CLIENTS[*]}" describe_client_host_state | sed 's/^/client /'
 }
 
 # Prints a client host and its state: `running` if its Control Plane accepts connections, `stopped` if only its machine
 # answers, or `silent`.
-describe_client() {
+describe_client_host_state() {
   local host="$1"
   local port
   local -A state_of=([open]=running [refused]=stopped [silent]=silent)
@@ -2323,10 +2331,11 @@ get_lost_host_decisions() {
   format_lost_host_decisions
 }
 
+# Prints the facts about the backup to restore, as JSON, or nothing if no backup is used.
 describe_backup() {
   local digest has_credentials='false'
   if [[ -z "${BACKUP_FILE}" ]]; then return 0; fi
-  digest=$(hash_stream <"${SCRATCH}/backup/manifest.json")
+  digest=$(sha256_of_stdin <"${SCRATCH}/backup/manifest.json")
   if [[ "${CREDENTIALS_DIR}" != "${DATA_DIR}" ]]; then has_credentials='true'; fi
   jq -c --arg file "${BACKUP_FILE}" --arg digest "${digest}" --argjson hasCredentials "${has_credentials}" \
     '{backup: {$file, $digest, revision, created, member, voters: (.voters // []), $hasCredentials}}' \
@@ -2349,7 +2358,7 @@ describe_earlier_attempt() {
 
 # Prints the database nodes that are recorded in the etcd data to be restored, as JSON. The value is null if that data
 # cannot be read. With --skip-forecast, prints nothing.
-describe_databases() {
+describe_nodes_in_restore_data() {
   local file='etcd/member/snap/db' own_revision state
   if [[ -n "${OPTIONS['--skip-forecast']:-}" ]]; then return 0; fi
   own_revision=$(get_own_revision)
@@ -2358,14 +2367,14 @@ describe_databases() {
   elif [[ "${SOURCE}" == 'backup' ]] || ((${BACKUP_REVISION:-0} > ${own_revision:-0})); then
     file="${BACKUP_FILE}"
   fi
-  state=$(read_state_to_restore "${file}" 2>/dev/null 3>&2) || state='null'
+  state=$(read_nodes_from_etcd_data "${file}" 2>/dev/null 3>&2) || state='null'
   echo "{\"databases\": ${state}}"
 }
 
 # Reads the etcd data to be restored, and prints its Postgres nodes and the time of this host's last heartbeat. The
 # running etcd rejects every login without quorum, so this starts a temporary etcd on a copy in memory.
 # Fails if the data exceeds 256 MB or does not fit. The result is only used for a forecast, which is not worth a delay.
-read_state_to_restore() (
+read_nodes_from_etcd_data() (
   local file="$1"
   local copy="${SCRATCH}/preview" copies=1 size free written_at
   size=$(get_file_size "${file}") || return
@@ -2389,8 +2398,8 @@ read_state_to_restore() (
   read_etcd_database_state | jq_summarize_nodes -c --argjson writtenAt "${written_at:-null}"
 )
 
-# Records evidence of a network partition: another server has a leader while this host has none. The evidence is this
-# host's etcd revision. It goes to the scratch directory, because check.sh is read-only; phase 1 later saves it to disk.
+# Notes this host's etcd revision if another server has a leader while this host has none, which indicates a network
+# partition. check.sh is read-only, so the note goes to the scratch directory. Phase 1 later saves it to disk.
 record_evidence_of_partition() {
   if [[ "${QUORUM_VERDICT}" != 'kept' || "${OWN_STATE}" == 'serving' ]]; then return 0; fi
   if [[ "${REVISION_OF["${HOST}"]}" != 'unknown' ]]; then
@@ -2425,9 +2434,9 @@ format_new_addresses() {
 
 # == describe-earlier-attempt.jq
 
-# Prints what an earlier attempt at phase 1 decided and restored. $plan has the promotion rule and the steps of that
-# attempt's restore plan. Earlier releases had no restore plan and wrote marker files. $current and $markers
-# carry what those files say.
+# Prints what an earlier attempt at phase 1 decided and restored. $plan has the promotion rule and the steps of
+# that attempt's restore plan. Earlier releases wrote marker files instead. From those files, $current has the
+# revision at which etcd lost its leader, and $markers has the names of the other markers.
 jq_describe_earlier_attempt() {
   jq '
     def has_marker($name): $markers | contains($name);
@@ -2499,7 +2508,7 @@ list_backups() {
 }
 
 # Prints the SHA-256 of standard input. openssl is several times faster than sha256sum on most hosts.
-hash_stream() {
+sha256_of_stdin() {
   openssl dgst -sha256 -r | cut -d ' ' -f 1
 }
 
@@ -2532,7 +2541,7 @@ get_snapshot_metadata() {
     | {revision, keys: .totalKey, storageVersion: ((.version | select(. != "")) // "3.5"), $size, $ca}' <<<"${report}"
 }
 
-# Runs a tar command or pipeline. Fails if tar finds that the archive is malformed, truncated or lacks a requested file.
+# Runs the given tar command. Fails if tar reports a malformed or truncated archive, or a missing file.
 is_tar_archive_readable() {
   local malformed='not look like a tar archive|skipping to next header|malformed|archive (contains|value|octal|base-256)'
   is_successful "^2 .*(${malformed}|unexpected eof in archive|not found in archive)" "$@"
@@ -2547,14 +2556,14 @@ is_plain_archive() {
 verify_archived_snapshot() {
   local file="$1" directory="$2"
   local checksum
-  checksum=$(stream_snapshot "${file}" "${directory}" 2>/dev/null | hash_stream) \
+  checksum=$(stream_snapshot "${file}" "${directory}" 2>/dev/null | sha256_of_stdin) \
     || reject_if_truncated "${file}" "${directory}" || abort
   require_snapshot_checksum "${file}" "${directory}" "${checksum}"
 }
 
-# After a failed read of an archive, finds out whether the archive is to blame. The cause may instead be the
-# destination, such as a full disk, so this reads the archive again without writing anything. Exits if the second read
-# fails too. Otherwise returns the status of the first failure.
+# After an extraction has failed, finds out whether the archive is damaged. The cause may instead be a full disk, so
+# this function reads the archive again without writing anything. Exits if the second read fails too. Otherwise returns
+# the status of the first failure.
 reject_if_truncated() {
   local status="$?" file="$1" directory="$2"
   if ! is_backup_decodable "${file}" "${directory}" \
@@ -2567,6 +2576,7 @@ reject_if_truncated() {
 # Reads the snapshot in an archive and discards it, to test whether the archive is readable.
 read_and_discard_snapshot() { stream_snapshot "$@" >/dev/null; }
 
+# Exits unless the given checksum of a backup's etcd snapshot matches the backup's manifest.
 require_snapshot_checksum() {
   local file="$1" directory="$2" actual="$3"
   local expected
@@ -2590,7 +2600,7 @@ extract_snapshot() {
     wait "${extraction}"
   else
     stream_snapshot "${file}" "${directory}" >"${target}" || reject_if_truncated "${file}" "${directory}" || return
-    checksum=$(hash_stream <"${target}") || return
+    checksum=$(sha256_of_stdin <"${target}") || return
     require_snapshot_checksum "${file}" "${directory}" "${checksum}"
   fi
 }
@@ -2611,7 +2621,7 @@ require_no_newer_backup() {
     if [[ "${revision}" == 'unknown' ]]; then
       warn "could not read the revision of ${path}, so that backup is not considered"
     elif [[ -n "${path}" ]] && ((revision > restored)); then
-      age=$(get_age "${created}")
+      age=$(format_time_since "${created}")
       info "To discard the changes that only this backup has, run: bash recover.sh --from ${DATA_DIR@Q}/etcd"
       die 78 "the backup ${path} is newer than the data to restore: revision ${revision} (age: ${age}), against ${restored}" \
         "restore the backup: bash recover.sh --from ${path@Q}"
@@ -2635,7 +2645,7 @@ require_no_newer_backup() {
 #   force     run docker swarm init --force-new-cluster
 #   create    create an empty Swarm, if there is none, and deploy the stack file
 #   replace   leave the Swarm and create an empty Swarm, because this machine's address has changed
-assess_swarm() {
+choose_swarm_action() {
   local node_state
   load_docker_info
   load_swarm_settings
@@ -2673,7 +2683,7 @@ require_no_leftover_swarm_state() {
   local docker_root
   docker_root=$(get_docker_info .DockerRootDir)
   if [[ -s "${docker_root}/swarm/docker-state.json" ]]; then
-    die 75 "Docker reports no Swarm, but ${docker_root}/swarm still has the state of one" \
+    die 75 "Docker reports no Swarm, but ${docker_root}/swarm still has the files of a Swarm" \
       "systemctl restart docker, then run this script again. If Docker still reports no Swarm, rename ${docker_root}/swarm. This script then creates a new Swarm"
   fi
 }
@@ -2759,11 +2769,11 @@ require_safe_to_force_new_cluster() {
 require_no_other_recovery_in_swarm() {
   local own_node recoveries
   own_node=$(get_docker_info .Swarm.NodeID)
-  recoveries=$(get_nodes | jq -r --arg own "${own_node}" '.[] | select(.ID != $own and .Status.State != "down")
+  recoveries=$(get_swarm_nodes | jq -r --arg own "${own_node}" '.[] | select(.ID != $own and .Status.State != "down")
     | "\(.Spec.Labels["plan.recovery"] | strings) on node \(.ID)"')
   if [[ -n "${recoveries}" ]]; then
     die 78 "another host of this Swarm is being recovered: ${recoveries}" \
-      'continue with its bundle; if that recovery is over: docker node update --label-rm plan.recovery NODE'
+      'finish the recovery on that host; if it is already over: docker node update --label-rm plan.recovery NODE'
   fi
 }
 
@@ -2858,6 +2868,7 @@ get_archived_swarm_settings() {
     || warn "could not read the Swarm's settings from ${archive}; continuing without them"
 }
 
+# Prints one value from SWARM_SETTINGS, selected by a jq filter.
 get_swarm_setting() {
   local filter="$1"
   jq -r "${filter} // empty" <<<"${SWARM_SETTINGS}"
@@ -2895,8 +2906,8 @@ list_new_swarm_options() {
   jq_swarm_init_options -r <<<"${SWARM_SETTINGS}"
 }
 
-# If the given address reaches this machine through NAT, prints the local address to listen on. Docker refuses to choose
-# among several interfaces by itself.
+# If this machine is behind NAT, prints the local address that corresponds to the given public address. Docker must be
+# told to listen there, because it refuses to choose among several interfaces.
 get_address_behind_nat() {
   local address="$1"
   if is_own_address "${address}" && ! has_interface_with_address "${address}"; then get_source_address "${address}"; fi
@@ -2907,6 +2918,7 @@ join_host_port() {
   if [[ "${address}" == *:* ]]; then echo "[${address}]:${port}"; else echo "${address}:${port}"; fi
 }
 
+# Tells the operator which options a new Swarm would be created with, and which settings it would lose.
 report_new_swarm_settings() {
   local options lost
   options=$(list_new_swarm_options)
@@ -2922,6 +2934,7 @@ report_new_swarm_settings() {
 # a manager with a leader. docker-state.json has some of them only on the node that created the Swarm.
 jq_swarm_settings() {
   jq '
+    # Splits ADDRESS:PORT into an object.
     def endpoint: strings | capture("^\\[?(?<address>.*?)\\]?:(?<port>[0-9]+)$") | .port |= tonumber;
 
     input.Swarm as $swarm | (first(inputs) // {}) as $node | $swarm.Cluster as $cluster
@@ -2971,8 +2984,8 @@ jq_swarm_init_options() {
 # == swarm/new-address.sh
 
 # Succeeds if this host has a new IP address, but its Swarm node still advertises an address that the machine has lost.
-# A Swarm node keeps the address with which it joined, even after --force-new-cluster. Fails if that address still
-# works, as when the Swarm runs on a separate network.
+# A Swarm node keeps its first address, even after --force-new-cluster. Fails if the machine still has the advertised
+# address, for example because the Swarm runs on a separate network.
 has_stale_swarm_address() {
   local address docker_root
   has_own_address_changed || return 1
@@ -2994,8 +3007,8 @@ has_stale_swarm_address() {
 # the rehearsal (the scheduled test restore of a backup).
 
 # Exits unless this machine's host name satisfies the placement constraints of the Control Plane's service.
-# Docker shows the constraints only while the Swarm has a leader. Checking after --force-new-cluster is too late,
-# because the databases are down by then. So without a leader, this exits only if both of these signs agree:
+# Docker shows the constraints only while the Swarm has a leader, but waiting for --force-new-cluster would prolong the
+# databases' outage. So without a leader, the check fails only if both of these signs point to a renamed machine:
 #   - The last container had a different host name. That alone could come from "hostname:" in the stack file.
 #   - The stack file requires that former name. That alone could mean that the file is outdated.
 require_unchanged_host_name() {
@@ -3019,9 +3032,8 @@ require_unchanged_host_name() {
 }
 
 # == stack-reader.sh
-# Reads stack files with awk, because hosts have no YAML tool and Docker 20.10 has no "stack config". YAML that this
-# parser does not understand never blocks a recovery, because the checks object only to values that the parser has
-# found.
+# Reads stack files with awk, because hosts have no YAML tool and Docker 20.10 has no "stack config". The parser may
+# miss values in unusual YAML. That never blocks a recovery, because only the values that it finds are checked.
 
 # Flattens a stack file into one line per value: a path such as /services/host-1/image, a tab, and the value. All items
 # of a list have the same path. YAML aliases are resolved, and each variable is replaced with its default.
@@ -3105,11 +3117,12 @@ get_stack_values() {
 
 # == swarm/facts.sh
 
+# Prints the facts about the Swarm for the restore plan, as JSON.
 describe_swarm() {
   local docker_root options='' stack=''
   docker_root=$(get_docker_info .DockerRootDir)
   if [[ "${SWARM_ACTION}" == 'force' ]]; then options=$(list_force_new_cluster_options "${docker_root}"); fi
-  if is_one_of "${SWARM_ACTION}" create replace; then stack=$(hash_stream <"${STACK_SOURCE}"); fi
+  if is_one_of "${SWARM_ACTION}" create replace; then stack=$(sha256_of_stdin <"${STACK_SOURCE}"); fi
   jq_describe_swarm -c --arg action "${SWARM_ACTION}" --arg root "${docker_root}" --arg options "${options}" \
     --arg stack "${stack}" <<<"${SWARM_SETTINGS}"
 }
@@ -3150,7 +3163,7 @@ jq_describe_swarm() {
 # == swarm/placement.sh
 
 # Prints the state of the Swarm node that a service runs on, such as ready or down.
-probe_service_node() {
+probe_service_node_state() {
   local service="$1"
   local node task
   node=$(docker_once service inspect "${service}" | jq -r '[.[0].Spec.TaskTemplate.Placement.Constraints[]?
@@ -3159,11 +3172,11 @@ probe_service_node() {
     task=$(docker_once service ps -q "${service}" | sed -n 1p) || return
     node=$(docker_once inspect "${task}" | jq -r '.[0].NodeID // empty') || return
   fi
-  probe_node "${node}"
+  probe_swarm_node_state "${node}"
 } 2>/dev/null
 
 # Prints the state of a Swarm node, such as ready or down.
-probe_node() {
+probe_swarm_node_state() {
   local node="$1"
   docker_once node inspect --format '{{.Status.State}}' "${node:-none}" | grep .
 } 2>/dev/null
@@ -3177,14 +3190,14 @@ probe_node() {
 # have to say so only once.
 # Rule: the map LOST_HOST_ACTION_OF has `replace` or `retire` for each permanently lost host.
 # - Every other host is expected to return.
-# - An option or an answer changes the decision only for the hosts that it names.
+# - A command-line option, or an answer at a prompt, changes the decision only for the hosts that it names.
 # - A decision is deleted when its host is back or has been removed, or when the recovery ends.
-# - A decision lets a promotion go on without that host, even with --yes. It never confirms the host's removal.
+# - Promotions do not wait for a permanently lost host, even with --yes. Its removal is still confirmed separately.
 # The map is saved in the etcd key plan-recovery/incident, or in RUN_DIR/fates while this host is still restoring etcd.
 
 # Loads the operator's decisions to replace or retire lost hosts into LOST_HOST_ACTION_OF. The argument is the value of
-# the etcd key plan-recovery/incident. An empty argument means "no decisions", so a caller must stop if it cannot read
-# that key.
+# the etcd key plan-recovery/incident. A caller that cannot read the key must stop, because an empty argument would be
+# taken as "no decisions".
 load_lost_host_decisions() {
   local record="$1"
   local entry entries=''
@@ -3206,8 +3219,8 @@ format_lost_host_decisions() {
   echo "${entries}"
 }
 
-# Records the hosts in --also and --retire as permanently lost, in LOST_HOST_ACTION_OF. --also says only that a host is
-# lost, so it does not overwrite an earlier decision to retire that host.
+# Adds the hosts named by the options --also and --retire to LOST_HOST_ACTION_OF, as permanently lost. A host in --also
+# is to be replaced, unless the operator has already decided to retire it.
 add_lost_hosts_from_options() {
   local host lost="${OPTIONS[--also]:-}" retired="${OPTIONS[--retire]:-}"
   for host in ${lost//,/ }; do LOST_HOST_ACTION_OF["${host}"]="${LOST_HOST_ACTION_OF["${host}"]:-replace}"; done
@@ -3238,8 +3251,8 @@ decode_backup() {
   fi
 }
 
-# Succeeds if the result of age or a decompressor says something about the backup: it is intact, it is damaged, or the
-# key is wrong. Fails for an unrelated error, such as a lack of memory.
+# Succeeds if age or a decompressor has reached a verdict on the backup: intact, damaged or wrong key. Fails if the
+# program stopped for an unrelated reason, such as a lack of memory.
 is_decoder_result_conclusive() {
   local status="$1" error="$2"
   local cut_off='unexpected (end of|eof)|premature end|ends unexpectedly'
@@ -3248,7 +3261,7 @@ is_decoder_result_conclusive() {
   local encrypted='age: error: .*(identit|header|nonce|armor|payload|chunk|trailing data|secret key|passphrase)'
   # Rule out an I/O error first. age's message for it can contain a word such as "header", and would look like damage.
   if [[ "${error}" == *'read /dev/stdin: '* ]]; then return 1; fi
-  has_expected_outcome "^[12] .*(${cut_off}|${damaged}|${foreign}|${encrypted})" "${status}" "${error}"
+  has_valid_answer "^[12] .*(${cut_off}|${damaged}|${foreign}|${encrypted})" "${status}" "${error}"
 }
 
 # Succeeds if a backup archive can be decrypted and decompressed to its end. To find out which program fails, this runs
@@ -3293,10 +3306,10 @@ stream_snapshot() {
 
 die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
 
-# Prints these scripts' own etcd keys, Patroni's keys and the Control Plane's instances as one JSON object, or exits.
-# All are read at the same etcd revision. Any arguments are further key prefixes to read. See jq_decode_records.
-# The first attempt uses KEY_ROOT, the prefix of the Control Plane's keys, or else no prefix, which is the usual case.
-# Looking the prefix up takes another etcd login, so that is done only if the first attempt fails.
+# Prints one JSON object with this bundle's etcd keys, Patroni's keys and the Control Plane's instances, or exits. All
+# are read at the same etcd revision. Any arguments are further key prefixes to read. See jq_decode_records. Looking up
+# the Control Plane's key prefix takes another etcd login. So the first attempt assumes KEY_ROOT, which is usually
+# empty, and the prefix is looked up only if that attempt fails.
 # shellcheck disable=SC2120  # most callers need no further prefix
 read_etcd_database_state() {
   local records root
@@ -3367,7 +3380,7 @@ jq_summarize_nodes() {
 
 # == collect-facts.jq
 
-# Builds the JSON object of facts about the cluster from which the restore plan is derived. describe_facts
+# Builds the JSON object of facts about the cluster from which the restore plan is derived. describe_restore_plan_facts
 # passes most facts as arguments, and the rest as JSON objects on standard input.
 jq_collect_facts() {
   jq '
@@ -3444,6 +3457,7 @@ jq_plan_restore() {
     def other_servers: .host as $host | .servers[] | select(.id != $host);
     def has_flag($flag): any(.marks[]; . == $flag);
     def own_revision: own.revision // .data.fileRevision;
+    # The other servers that are known to be up: their etcd runs, or this recovery has stopped it.
     def survivors: [other_servers | select(.state == "running" or has_flag("stopped")).id];
     def running_clients: [.clients[] | select(.state == "running").id];
 
@@ -3454,10 +3468,10 @@ jq_plan_restore() {
       elif .backup != null and .backup.revision > (own_revision // 0) then "freshest"
       else "own" end;
 
-    # Returns the revision at which the local etcd lost its leader, or null if that etcd may have missed earlier
-    # changes. The answer "no leader" proves that etcd has run without a break, because a member that restarts
-    # without quorum does not answer at all. Phase 1 stops etcd, so a repeated check reuses the first result, as
-    # long as the revision has not grown.
+    # Returns the revision at which the local etcd lost its leader. Returns null if that etcd may have been down,
+    # and so may have missed changes. A member that restarts without quorum does not answer at all, so the answer
+    # "no leader" proves that it kept running. After phase 1 has stopped etcd, the first check'\''s result is reused,
+    # unless the revision has grown.
     def leaderless_revision:
       .earlier.promotion.currentRevision as $earlier
       | if .source == "local" and (own | .reportsNoLeader and (has_flag("moved") | not)) then own.revision
@@ -3484,8 +3498,8 @@ jq_plan_restore() {
         else null end;
 
     # Returns the promotion rule (hold-all or keep-primaries), and the hosts that are known to be running or lost.
-    # A client host that does not answer counts as lost. It needs no fencing, because Patroni demotes a primary
-    # with replicas when etcd is gone. If only the Control Plane of a client host is down, the host may have
+    # A client host that does not answer counts as lost. It needs no fencing: without etcd, Patroni demotes any
+    # primary that has replicas. A client host whose machine answers but whose Control Plane is down may have
     # rebooted, so it is in neither list.
     def promotion:
       reason_to_hold as $reason
@@ -3521,8 +3535,8 @@ jq_plan_restore() {
     # Lists the effects of a restore plan on the etcd data, each host and each database node. An effect has a subject
     # (what it affects), a kind, and further fields that depend on the kind.
     # Predicts for each database node whether it will keep its primary, get a new one, or stay read-only. This is
-    # only a forecast. Phase 3 makes the real decision by the same rule, and jq_decide_hold chooses the instance
-    # to promote.
+    # only a forecast. Phase 3 makes the real decision, by the same rule. The function jq_decide_hold chooses the
+    # instance to promote.
     # Orders the names of hosts, nodes, instances and databases as people expect, with n2 before n10. In bash, sort -V
     # does the same.
     def natural_key: [[strings | scan("[0-9]+|[^0-9]+") | if test("^[0-9]") then tonumber else . end], .];
@@ -3544,12 +3558,13 @@ jq_plan_restore() {
         elif $awaited == [] then promote("is-promoted")
         elif $leader != "plan-recovery-hold" and $awaited - $promotion.lostHosts == [] then
           promote("is-promoted-if-caught-up")
-        # Only client hosts are absent. Their Postgres may still be running, because a Control Plane can exit just
-        # from the loss of quorum.
+        # Only client hosts are absent. The loss of quorum alone can make their Control Plane exit, so their
+        # Postgres may still be running.
         elif $awaited - [$facts.servers[].id] == $awaited then
           {kind: "is-promoted-if-running", hosts: ($awaited | unique_names)}
         else {kind: "is-held", hosts: ($awaited | unique_names)} end;
 
+    # Says which data etcd is restored from, and whether that sets newer data on this host aside.
     def data_effects:
       restore_source as $source | own_revision as $revision
       | ({subject: "etcd"}
@@ -3561,10 +3576,12 @@ jq_plan_restore() {
       (select($source == "backup" and ($revision // 0) > .backup.revision)
         | {subject: .host, kind: "has-newer-data", $revision});
 
+    # Says how old the restored etcd data is.
     def age_effect:
       (if restore_source | IN("backup", "freshest") then .backup.created else .databases.writtenAt end) as $written
       | {subject: "etcd", kind: "data-age", seconds: (if $written == null then null else .time - $written end)};
 
+    # Says what the restore will do to each database node.
     def node_effects($promotion; $destroyed):
       . as $facts
       | (survivors + running_clients + [select(.data.isNewMachine | not).host]) as $running
@@ -3582,6 +3599,7 @@ jq_plan_restore() {
     # Turns each effect of a restore plan into a sentence for the operator. No code depends on the wording.
     def names: join(", ");
     def age: if . == null or . < 0 then "unknown" else "\(. / 3600 | floor) h \(. / 60 % 60) min" end;
+    # Describes where a database node gets its new primary, and whose commits that primary may lack.
     def describe_promotion($condition):
       "gets a primary on \(.hosts | join(" or "))\($condition)"
       + if .without == [] then "" else ", without the commits that only \(.without | names) has" end;
@@ -3631,11 +3649,12 @@ jq_plan_restore() {
       .tokenWindow == "always" or (.tokenWindow == "if-needed"
         and (.clients != [] or survivors != [] or keeps_instances_running or .earlier.invalidatesTokens));
 
-    # Whether phase 3 has to run again. It does if an earlier attempt kept the existing primaries, and the rule
-    # for promotions has changed since. Those primaries may then be outdated.
+    # Whether phase 3 has to run again. An earlier attempt may have decided to keep the existing primaries. If that
+    # decision has changed since, those primaries may be outdated, so phase 3 is repeated.
     def must_repeat_phase_3($promotion):
       .earlier.promotion | .rule == "keep-primaries" and del(.currentRevision) != ($promotion | del(.currentRevision));
 
+    # Lists the names of the steps that phases 1 to 4 will run, in order.
     def steps($promotion):
       restore_source as $source | (own | has_flag("moved")) as $has_moved
       | {"save-snapshot": ($source | IN("own", "freshest")),
@@ -3680,6 +3699,7 @@ jq_plan_restore() {
 jq_format_effects() {
   jq '
     def in_order_by(key): to_entries | group_by(.value | key) | sort_by(.[0].key) | map(map(.value));
+    # Joins a list of names for one table row, and shortens a list of more than three.
     def abridge: if length == 1 then first
       elif length > 3 then "each of \(.[:2] | join(", ")) and \(length - 2) more" else "each of \(join(", "))" end;
 
@@ -3693,9 +3713,9 @@ jq_format_effects() {
 # ==== 4. Service ======================================================================================================
 
 # == hosts.sh
-# Chooses the hosts that are not known at compile time: this host, the recovery host, and the host that a script acts
-# on. (A script in a host's own folder has that host's values compiled in.) These functions only choose from the
-# inventory. The preflight checks then verify the choice.
+# Decides at run time which host this machine is, which host is the recovery host, and which host a script acts on. (A
+# script in a host's own folder has that host's values compiled in.) These functions only pick hosts from the inventory.
+# The preflight checks then verify the choice.
 
 # Identifies this machine in the inventory. Sets HOST, and that host's addresses, paths and service name.
 # shellcheck disable=SC2034  # no script reads all of these
@@ -3723,7 +3743,7 @@ find_local_host() (
   echo "${HOST}"
 )
 
-# Sets HOST, and points a backup script at this server's own etcd and API. Exits on a client host, which has no etcd.
+# Sets HOST for a backup script, which then uses this server's own etcd and API. Exits on a client host (no etcd).
 select_local_server() {
   select_local_host
   if ! is_one_of "${HOST}" "${SERVERS[@]}"; then
@@ -3743,7 +3763,7 @@ require_possible_recovery_host() {
   if ! is_one_of "${host}" "${SERVERS[@]}"; then
     die 64 "${host} is not a server" "choose from: ${RECOVERY_HOSTS[*]}"
   elif ! is_one_of "${host}" "${RECOVERY_HOSTS[@]}"; then
-    die 64 "this bundle recovers on ${RECOVERY_HOSTS[*]}" "recover on ${host} ${OTHER_BUNDLE_ADVICE}, or else on ${RECOVERY_HOSTS[*]}"
+    die 64 "this bundle can recover only on ${RECOVERY_HOSTS[*]}" "recover on ${host} ${OTHER_BUNDLE_ADVICE}, or else on ${RECOVERY_HOSTS[*]}"
   fi
 }
 
@@ -3810,7 +3830,7 @@ get_image_tag() {
 
 # Succeeds if a registry serves an image. The request goes through the Docker daemon, which has the proxy and registry
 # settings that a pull would use.
-is_in_registry() {
+is_image_in_registry() {
   local image="$1" seconds="${2:-30}"
   http_request "${seconds}" -f -o /dev/null --unix-socket "${DOCKER_SOCKET}" \
     "http://docker/distribution/${image}/json" && return 0
@@ -3819,7 +3839,7 @@ is_in_registry() {
 }
 
 # Succeeds if an image reference has a tag. A colon before the last slash belongs to the registry's port.
-has_tag() {
+has_image_tag() {
   local name="${1%@*}"
   [[ "${name##*/}" == *:* ]]
 }
@@ -3829,12 +3849,12 @@ has_tag() {
 # == quorum.sh
 
 # Exits if a client host's API is up, which proves that some etcd cluster has a leader. An outdated bundle may list the
-# current servers as client hosts. Without this check, it would mistake their healthy cluster for a lost one.
-require_no_serving_client() {
+# current servers as client hosts. Without this check, such a bundle would treat their healthy cluster as lost.
+require_no_client_host_api_up() {
   local serving
   serving=$(query_each_in_parallel "${CLIENTS[*]}" print_host_if_serving | paste -sd ' ')
   if [[ -n "${serving}" ]]; then
-    die 78 "the API is up on ${serving}, so some cluster has quorum, but not with the servers in this bundle's inventory" \
+    die 78 "the API is up on ${serving}, so some cluster has quorum. Its servers are not those in this bundle's inventory" \
       "use a current bundle. If the Control Plane on ${serving} belongs to a different cluster, stop it instead, and run this script again"
   fi
 }
@@ -3847,7 +3867,7 @@ require_no_serving_client() {
 has_valid_snapshot_checksum() {
   local file="$1" expected actual
   expected=$(tail -c 32 -- "${file}" | od -An -v -tx1 | tr -d ' \n') || abort
-  actual=$(head -c -32 -- "${file}" | hash_stream) || abort
+  actual=$(head -c -32 -- "${file}" | sha256_of_stdin) || abort
   [[ "${actual}" == "${expected}" ]]
 }
 
@@ -3860,13 +3880,13 @@ get_snapshot_voters() {
     | sed -n 's/.*"name":"\(.*\)"/\1/p' | sort -u
 }
 
-# Verifies a bare snapshot, or a copy of member/snap/db, and writes a manifest for it.
-open_snapshot() {
+# Verifies a bare etcd snapshot or a copy of etcd's database file, and describes it in a new manifest.json.
+open_bare_snapshot() {
   local file="$1" directory="$2" size created facts voters
   size=$(get_file_size "${file}")
   created=$(get_modification_time "${file}")
-  # A database consists of whole pages, and a saved snapshot adds a 32-byte checksum. The checksum is verified first,
-  # because a damaged page can make etcdutl use all the memory that it can get.
+  # etcd's database file consists of whole pages, and a saved snapshot adds a 32-byte checksum. The checksum is verified
+  # first, because a damaged page can make etcdutl use all the memory that it can get.
   if ((size % 512 == 32)); then
     has_valid_snapshot_checksum "${file}" || reject_backup "${file}" 'is damaged: its checksum does not match'
   elif ((size == 0 || size % 512 != 0)); then
@@ -3884,7 +3904,7 @@ unpack_manifest() {
   local file="$1" archive_head="$2" directory="$3" format cluster
   if ! is_tar_archive_readable tar -xf - -C "${directory}" --occurrence manifest.json manifest.sha256 \
     <"${archive_head}" \
-    || ! has_listed_checksums "${directory}" <"${directory}/manifest.sha256"; then
+    || ! has_matching_checksums "${directory}" <"${directory}/manifest.sha256"; then
     reject_backup "${file}" 'is damaged, or is not a backup: it has no valid manifest'
   fi
   format=$(jq -r .format "${directory}/manifest.json")
@@ -3913,13 +3933,13 @@ open_archive() {
   checksums=$(jq -r '.files | del(."snapshot.db") | to_entries[] | "\(.value)  \(.key)"' "${manifest}")
   names=$(cut -c 67- <<<"${checksums}")
   if ! is_tar_archive_readable tar -xf "${archive_head}" -C "${directory}" --occurrence --no-recursion \
-    --verbatim-files-from -T - <<<"${names}" || ! has_listed_checksums "${directory}" <<<"${checksums}"; then
+    --verbatim-files-from -T - <<<"${names}" || ! has_matching_checksums "${directory}" <<<"${checksums}"; then
     reject_backup "${file}" 'is truncated or damaged: its certificates and configuration do not match the manifest'
   fi
   rm -- "${archive_head}"
 
-  # Verify the snapshot, unless it is large and --apply or --skip-snapshot is given. With --apply, extract_snapshot
-  # verifies the snapshot before anything is stopped, so a check here would read it twice.
+  # Verify the snapshot. With --apply or --skip-snapshot, a large snapshot is skipped to save time. With --apply,
+  # extract_snapshot still verifies it before anything is stopped.
   size=$(jq '.size // 0' "${manifest}")
   if [[ -z "${OPTIONS[--apply]:-}${OPTIONS['--skip-snapshot']:-}" ]] || ((size < 16 * 1024 * 1024)); then
     verify_archived_snapshot "${file}" "${directory}"
@@ -3936,7 +3956,7 @@ open_backup() {
   mkdir -p -- "${directory}"
   format=$(get_backup_format "${file}")
   if [[ "${format}" == 'snapshot' ]]; then
-    open_snapshot "${file}" "${directory}"
+    open_bare_snapshot "${file}" "${directory}"
   else
     open_archive "${file}" "${directory}"
   fi
@@ -4038,7 +4058,7 @@ read_archive_head() {
 
 # == files.sh
 
-# Tells the scripts where a backup has been extracted. If this machine lacks a file, they then take it from there.
+# Remembers the directory of an extracted backup, as the fallback for any file that this machine lacks.
 use_archive_files() { ARCHIVE_DIR="$1"; }
 
 # == version.sh
@@ -4076,7 +4096,7 @@ require_compatible_version() {
   fi
 }
 
-# Reports that the Control Plane may upgrade the etcd data: as a warning with --allow-upgrade, and otherwise by exiting.
+# Exits because a newer Control Plane may upgrade the etcd data. With --allow-upgrade, it only warns.
 require_allow_upgrade_option() {
   local expected="$1" problem="$2"
   local alternative='To upgrade instead, add --allow-upgrade'
@@ -4135,13 +4155,14 @@ find_local_image() {
   own=$(retry_once probe_control_plane_image)
   recorded=$(get_backup_metadata .image)
   for candidate in ${own} ${recorded}; do
-    if ! has_tag "${candidate}" || ! is_one_of "${candidate%@*}" "${image}" "${image}:latest"; then continue; fi
+    if ! has_image_tag "${candidate}" || ! is_one_of "${candidate%@*}" "${image}" "${image}:latest"; then continue; fi
     if has_image "${candidate}"; then echo "${candidate}" && return; fi
   done
 }
 
 # == stack-checks.sh
 
+# Exits unless the stack file is valid, and everything that it needs is available: files, mounts and the image.
 require_deployable_stack() {
   local file="$1"
   local fix stack services paths path environment
@@ -4162,10 +4183,10 @@ require_deployable_stack() {
   done <<<"${paths}"
   require_valid_stack_syntax "${file}" "${paths}" "${fix}"
   require_external_resources_exist "${stack}"
-  require_mount_sources "${stack}"
+  require_bind_mounts_exist "${stack}"
   environment=$(list_stack_environment "${stack}")
   require_stack_env_matches_inventory "${environment}" "${fix}"
-  require_stack_image "${stack}"
+  require_usable_stack_image "${stack}"
 }
 
 # Exits if Docker rejects the stack file. The check is skipped before Docker 23, which lacks "stack config". It is also
@@ -4180,12 +4201,12 @@ require_valid_stack_syntax() {
   deployed=$(get_nearest_existing_directory "${STACK_PATH%/*}")
   text=$(add_stack_version "${file}")
   error=$(cd -- "${deployed}" && docker_once stack config --compose-file - <<<"${text}" 2>&1 >/dev/null) || status="$?"
-  report_unexpected_outcome "^1 .*(${rejection})|^${unknown_flag} " 'docker stack config' "${status}" "${error}"
+  report_if_malfunction "^1 .*(${rejection})|^${unknown_flag} " 'docker stack config' "${status}" "${error}"
   if ((status != 0 && status != unknown_flag)); then die 78 "Docker rejects the stack file: ${error}" "${fix}"; fi
 }
 
-# Exits if the stack file uses an external secret, config or network that does not exist. Such objects are stored in the
-# Swarm itself, so a new Swarm lacks them.
+# Exits if the stack file uses an external secret, config or network that does not exist. Those objects are stored in
+# the Swarm itself, so a new Swarm lacks them.
 require_external_resources_exist() {
   local stack="$1"
   local objects kind name
@@ -4201,7 +4222,7 @@ require_external_resources_exist() {
 
 # Checks that the source of each bind mount in the stack file exists here or in the backup. Swarm cannot start a task
 # whose mount source is missing.
-require_mount_sources() {
+require_bind_mounts_exist() {
   local stack="$1"
   local paths path directories
   paths=$(list_stack_mounts "${stack}")
@@ -4236,13 +4257,13 @@ require_stack_env_matches_inventory() {
   changed=$(grep -vxFf /dev/fd/4 4<<<"${environment}" <<<"${running}") || has_exit_status 1 || abort
   if [[ -n "${changed}" ]]; then
     changed=$(cut -d = -f 1 <<<"${changed}" | paste -sd ' ')
-    warn "the stack file differs from the backed-up Control Plane in these variables: ${changed}"
+    warn "these variables differ between the stack file and the backed-up Control Plane: ${changed}"
   fi
 }
 
 # Checks that the Control Plane image in the stack file fits the backup's version, and is available here or in a
 # registry.
-require_stack_image() {
+require_usable_stack_image() {
   local stack="$1"
   local image running tag local_image
   image=$(get_stack_image "${stack}")
@@ -4258,7 +4279,7 @@ require_stack_image() {
   fi
 
   local_image=$(find_local_image "${image}")
-  if { ! is_rehearsing_as_new_machine && [[ -n "${local_image}" ]]; } || is_in_registry "${image}"; then
+  if { ! is_rehearsing_as_new_machine && [[ -n "${local_image}" ]]; } || is_image_in_registry "${image}"; then
     return
   elif [[ -n "${local_image}" ]]; then
     warn "a new machine also needs the image ${image}, which this host cannot pull from any registry without a login. To keep a copy with your backups, see no-registry.md"
@@ -4285,7 +4306,8 @@ get_stack_image() {
   get_stack_values "${stack}" "/services/${service#"${STACK}_"}/image" | tail -n 1
 }
 
-# Reads paths, and prints them as absolute ones. Relative paths start at the directory of the deployed stack file.
+# Converts each path on standard input to an absolute path. Relative paths start at the directory of the deployed stack
+# file.
 resolve_stack_paths() {
   local path
   while IFS= read -r path; do
@@ -4341,18 +4363,19 @@ list_stack_environment() {
 
 # == stack.sh
 
+# Exits unless there is a Docker stack file that can be deployed. The argument `reason` says why one is needed.
 require_usable_stack_file() {
   local reason="$1"
-  find_stack_source "${STACK_PATH}"
+  locate_stack_file "${STACK_PATH}"
   if [[ ! -s "${STACK_SOURCE}" ]]; then
     die 78 "${reason}, and there is no stack file to deploy" "copy it to ${STACK_PATH}, then run this script again"
   fi
   require_deployable_stack "${STACK_SOURCE}"
 }
 
-# Sets STACK_SOURCE to the path of a Docker stack file. Prefers the file on this machine, then the copy in the backup
-# that is being restored, then the copy in the newest local backup that has one.
-find_stack_source() {
+# Sets STACK_SOURCE to the path of a Docker stack file. Looks on this machine first, then in the backup that is being
+# restored, and then in the local backups, newest first.
+locate_stack_file() {
   local file="$1"
   local backups backup
   for STACK_SOURCE in "${file}" "${SCRATCH}/backup/stack.yaml"; do
@@ -4394,7 +4417,7 @@ die_offering_backups() {
   fi
   while IFS=$'\t' read -r revision created path; do
     if [[ -z "${path}" ]]; then continue; fi
-    age=$(get_age "${created}")
+    age=$(format_time_since "${created}")
     info "Backup: revision ${revision}, age ${age}: ${path}"
     if [[ -z "${best}" ]]; then best="${path}"; fi
   done <<<"${backups}"
@@ -4454,6 +4477,7 @@ die_of_backup_ca_mismatch() {
 
 # == data-directory.sh
 
+# Prints the path if it is a directory, and otherwise its nearest parent that exists.
 get_nearest_existing_directory() {
   local path="$1"
   until [[ -d "${path:-/}" ]]; do path="${path%/*}"; done
@@ -4483,7 +4507,7 @@ require_movable_etcd_data() {
   )
   if [[ -n "${blockers}" ]]; then
     die 78 "${DATA_DIR} has a symlink or mount point at: ${blockers}" \
-      'replace each with a real directory or file that has the same data'
+      'replace each of those paths with a real directory or file that has the same data'
   fi
   for path in . "${renamed[@]}"; do
     if [[ -e "${path}" && ! -w "${path}" ]]; then
@@ -4492,8 +4516,8 @@ require_movable_etcd_data() {
   done
 }
 
-# Prints the mount points that would prevent renaming the data. Other mount points in the data directory are allowed,
-# because databases and backups may have their own disks.
+# Prints the mount points that would prevent renaming the etcd data or the credentials. Other mount points in the data
+# directory are allowed, because databases and backups may have their own disks.
 get_mounts_blocking_rename() {
   local escaped mount_point
   while read -r _ _ _ _ escaped _; do
@@ -4536,8 +4560,8 @@ has_generated_config() {
 # Rule: an event is a line of JSON in the log, with fixed names. It is on disk before the script goes on, and syslog
 # gets a copy. A failure to record an event never stops a script, because a rollback has to work on a full disk.
 
-# Logs a command that changes something, and counts it, so that the `end` event can report the number of changes. Each
-# change appends one byte to a file, because a counter variable would miss the changes made in subshells.
+# Logs and counts a command that changes something. The count is reported when the script ends. Each change appends one
+# byte to a file, because a counter variable would miss the changes made in subshells.
 log_change() {
   local command="$1"
   debug "run: ${command}"
@@ -4545,7 +4569,7 @@ log_change() {
 }
 
 # == failures.sh
-# Error handling. A failed query must never be mistaken for the answer "no". So when a query fails, a function that
+# Error handling. A failed query must never be mistaken for the answer "no". After such a failure, a function that
 # prints a value returns an error, and a yes/no function aborts the script. Yes/no functions check the status of every
 # command themselves, because bash disables `set -e` inside a condition.
 
@@ -4554,7 +4578,7 @@ abort() {
   local status="$?"
   if ((status == 0)); then status=1; fi
   if ((BASHPID != ${JOB_PID:-$$})); then exit "${status}"; fi
-  report_failed_read "${status}" "${BASH_LINENO[0]}"
+  exit_after_failed_query "${status}" "${BASH_LINENO[0]}"
 }
 
 # Succeeds if an exit status is one that `die` uses (64 to 78), which means that the error has already been printed.
@@ -4564,7 +4588,7 @@ is_die_exit_status() {
 }
 
 # Exits after a query has failed. The error names the value that could not be read, and the step that is unfinished.
-report_failed_read() {
+exit_after_failed_query() {
   local status="$1" line="$2"
   local subject='an answer' cause="status ${status}" caller="${FUNCNAME[2]}" option=''
   local -a code etcd_failure=()
@@ -4605,11 +4629,10 @@ has_exit_status() {
   ((actual == expected)) || return "${actual}"
 }
 
-# Tells a program's negative answer, such as "not found", from a malfunction. Succeeds if the program has succeeded or
-# has given a negative answer. The first argument is a regular expression for such answers, and is matched against
-# "STATUS OUTPUT" in lower case. An operating system error, such as a full disk, is always a malfunction, because it
-# often makes a program also report invalid input.
-has_expected_outcome() {
+# Succeeds if a program has worked, even if its answer was negative, such as "not found". Fails on a malfunction. The
+# first argument is a regular expression for the negative answers. It is matched against "STATUS OUTPUT" in lower case.
+# A system error, such as a full disk, is always a malfunction, even if the program also reports invalid input.
+has_valid_answer() {
   local no="$1" status="$2" output="$3"
   if ((status == 0)); then return 0; fi
   if ((status > 128)) || is_out_of_resources_error "${output}" || is_permission_or_io_error "${output}"; then
@@ -4632,8 +4655,8 @@ is_permission_or_io_error() {
   [[ "${output,,}" =~ ${pattern} ]]
 }
 
-# Exits with the error message of a program that failed unexpectedly. If the program was killed, timed out or printed
-# nothing, only returns its status. Partial output is not shown, because it may contain secrets.
+# Exits with the error message of a program that failed unexpectedly. Returns the status instead if the program was
+# killed, timed out or printed nothing. The partial output of such a program is not shown, because it may have secrets.
 report_program_failure() {
   local command="$1" status="$2" output="$3"
   if ((status > 128 || status == 124)) || [[ -z "${output}" ]]; then return "${status}"; fi
@@ -4645,10 +4668,10 @@ report_program_failure() {
 }
 
 # Reports a program's failure as an error, unless the failure only means "no". The first argument is a regular
-# expression that matches "STATUS OUTPUT" for such a negative answer (see has_expected_outcome).
-report_unexpected_outcome() {
+# expression that matches "STATUS OUTPUT" for such a negative answer (see has_valid_answer).
+report_if_malfunction() {
   local no="$1" command="$2" status="$3" output="$4"
-  has_expected_outcome "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
+  has_valid_answer "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
 }
 
 # Runs a command as a yes/no check, and returns 0 for yes and 1 for no. The first argument is a regular expression for
@@ -4657,16 +4680,16 @@ is_successful() {
   local no="$1" command=("${@:2}")
   local output status=0
   output=$("${command[@]}" 2>&1) || status=$?
-  report_unexpected_outcome "${no}" "${command[*]}" "${status}" "${output}" || abort
+  report_if_malfunction "${no}" "${command[*]}" "${status}" "${output}" || abort
   ((status == 0))
 }
 
-# Runs a command and prints its output. The first argument is a pattern for harmless failures, which return 0.
+# Runs a command and prints its output. Ignores a failure if "STATUS OUTPUT" matches the regex in the first argument.
 get_output_allowing_failure() {
   local no="$1" command=("${@:2}")
   local output status=0
   output=$("${command[@]}" 2>&1) || status=$?
-  report_unexpected_outcome "${no}" "${command[*]}" "${status}" "${output}" || return
+  report_if_malfunction "${no}" "${command[*]}" "${status}" "${output}" || return
   printf '%s\n' "${output}"
 }
 
@@ -4679,7 +4702,7 @@ take_lock() {
 }
 
 # == file-checks.sh
-# Checks files with programs such as openssl. A program that malfunctions is never mistaken for a bad file.
+# Checks files with programs such as openssl. If the program itself malfunctions, the file is not reported as bad.
 
 is_certificate() {
   local file="$1"
@@ -4694,7 +4717,7 @@ get_openssl_output() {
 }
 
 # Succeeds if a directory's files match the checksums on standard input. Further arguments are passed to sha256sum.
-has_listed_checksums() {
+has_matching_checksums() {
   is_successful '^1 .*(did not match|properly formatted|no such file|is a directory|no file was verified)' verify_directory_checksums "$@"
 }
 
@@ -4712,20 +4735,20 @@ verify_directory_checksums() (
 # Rule: the scripts use these functions in place of those three commands.
 
 # Prints attributes of a file, in a format of find -printf. Follows symbolic links.
-describe_file() {
+get_file_attributes() {
   local format="$1" files=("${@:2}")
   find -L "${files[@]}" -maxdepth 0 -printf "${format}\n"
 }
 
-get_file_size() { describe_file %s "$1"; }
+get_file_size() { get_file_attributes %s "$1"; }
 
 # Prints the Unix time at which a file was last modified.
-get_modification_time() { describe_file %Ts "$1"; }
+get_modification_time() { get_file_attributes %Ts "$1"; }
 
 # Prints the KiB that are available in the file system of a path.
 get_free_space() { measure_file_system %a "$1"; }
 
-# Prints a block count of a path's file system, converted to KiB. The count is chosen by a `stat -f` format.
+# Prints the free or total space of a path's file system, in KiB. The first argument is a `stat -f` format: %a or %b.
 measure_file_system() {
   local field="$1" path="$2"
   local answer
@@ -4736,9 +4759,9 @@ measure_file_system() {
 # == heartbeat.sh
 # Prints "Still working" whenever a script has printed nothing for a while, so that it does not appear to hang.
 
-# Starts the background process that prints "Still working", unless a parent script has already done so. A subshell
-# starts the process, so that it is not a child of this shell. With such a child, even a disowned one, `wait` could
-# hang: when bash misses the exit of a job, it keeps waiting as long as any child is left.
+# Starts the background process that prints "Still working", unless a parent script has already done so. The process is
+# started from a subshell, because a direct child, even a disowned one, could make `wait` hang. When bash misses the
+# exit of a job, it keeps waiting as long as any child is left.
 start_heartbeat() {
   if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then return 0; fi
   mkfifo -- "${SCRATCH}/heartbeat"
@@ -4751,8 +4774,8 @@ start_heartbeat() {
   export PLAN_HEARTBEAT_FD
 }
 
-# Kills the process that prints "Still working", and waits for it to exit. This watches /proc/PID/cwd, which disappears
-# at once. The PID itself may remain for seconds, until init reaps the process.
+# Kills the process that prints "Still working", and waits for it to exit. The exit is detected by /proc/PID/cwd, which
+# disappears at once. The PID itself may remain for seconds, until init reaps the process.
 stop_heartbeat() {
   local deadline=$((SECONDS + 3))
   if [[ -z "${HEARTBEAT_PID:-}" ]]; then return 0; fi
@@ -4823,14 +4846,14 @@ query_each_in_parallel() {
 
 # == network.sh
 
-# Prints the IP addresses of a host name or address. Prints nothing if the name is unknown, and also if no name server
-# answers. To test whether a host is up, use look_up_host, which tells those two cases apart.
+# Prints the IP addresses of a host name or address. Prints nothing if the name is unknown, or if no name server
+# answers. Before testing whether a host is up, use look_up_host instead, which exits if no name server answers.
 get_ip_addresses() {
   local address="$1"
   local entries not_found=2 timed_out=124
   if ! is_host_name "${address}"; then
     printf '%s\n' "${address}"
-  elif entries=$(call_resolver getent ahosts "${address}"); then
+  elif entries=$(run_with_short_dns_timeout getent ahosts "${address}"); then
     awk '!seen[$1]++ { print $1 }' <<<"${entries}"
   else
     has_exit_status "${not_found}" || has_exit_status "${timed_out}"
@@ -4851,7 +4874,7 @@ look_up_host() {
 
 # Runs a program that looks up a host name. The outage may have taken down a name server too, so the resolver is told to
 # try the next name server after 1 s instead of 5 s.
-call_resolver() {
+run_with_short_dns_timeout() {
   local seconds=$((${WAIT_FACTOR:-1} < 5 ? ${WAIT_FACTOR:-1} : 5))
   RES_OPTIONS="attempts:5 timeout:${seconds}" with_timeout 30 "$@"
 }
@@ -4862,13 +4885,13 @@ is_host_name() {
   [[ ! "${address}" =~ ^[0-9.]*$|: ]]
 }
 
-# Succeeds if the resolver says that a host name does not exist. getent fails in the same way when no name server
-# answers. So this tries to connect with bash instead, whose error message gives the reason.
+# Succeeds if the resolver says that a host name does not exist. getent cannot tell an unknown name from a dead name
+# server. So this tries to connect with bash instead, whose error message gives the reason.
 is_name_unknown() {
   local name="$1"
   local error
   # shellcheck disable=SC2016  # expanded by the inner bash
-  error=$(call_resolver bash -c '</dev/tcp/"$0"/"$1"' "${name}" 0 2>&1) || true
+  error=$(run_with_short_dns_timeout bash -c '</dev/tcp/"$0"/"$1"' "${name}" 0 2>&1) || true
   [[ "${error}" =~ 'Name or service not known'|'No address associated' ]]
 }
 
@@ -4946,8 +4969,8 @@ probe_port() {
   echo "${best}"
 }
 
-# Prints `open`, `refused` or `silent` (no answer) for a port. An error on this machine makes the function fail instead.
-# Printing `silent` would be unsafe then, because the server would appear to be down although it may have quorum.
+# Prints `open`, `refused` or `silent` (no answer) for a port. Fails if the error is on this machine. Printing `silent`
+# would be unsafe then, because a server that has quorum would appear to be down.
 probe_ip_address() {
   local ip_address="$1" port="$2" seconds="$3"
   local error status=0
@@ -5008,8 +5031,8 @@ http_request() {
 }
 
 # Succeeds if the last curl command failed because of the server, the network or a certificate. Other failures, such as
-# a full disk, say nothing about the server. An unreadable local certificate counts as a certificate failure, so that
-# the scripts go on and let this machine join. That case arises on a new machine, or after a power cut.
+# a full disk, say nothing about the server. A local certificate that curl cannot read also counts. That is common on a
+# new machine or after a power cut, and must not stop the scripts that join the machine to the cluster.
 is_http_or_network_error() {
   local status="$?"
   case "${status}" in
@@ -5076,7 +5099,7 @@ is_step_of_another_script() { [[ -n "${PLAN_LOCK_FD:-}" ]]; }
 
 # == output.sh
 
-# Messages go to descriptor 3, so that command substitutions never capture them. A closed terminal is not an error.
+# Prints a message with the time. It goes to descriptor 3, so that $(...) never captures it. Write errors are ignored.
 print_line() {
   local text="$1"
   if has_session_dropped; then return 0; fi
@@ -5141,7 +5164,7 @@ request_prompt_for_option() {
 }
 
 # Prints a problem and exits, so that recover.sh asks the operator for the value of a missing option. Returns instead if
-# the option was given, or if recover.sh cannot prompt. The caller then reports the problem as an error.
+# the option was given, or if recover.sh cannot prompt. The caller must then report the problem as an error.
 exit_to_prompt_for_option() {
   local problem="$1" flag="$2" suggestion="$3"
   if ! can_prompt_operator || [[ -n "${OPTIONS["${flag}"]:-}" ]]; then return 0; fi
@@ -5150,7 +5173,7 @@ exit_to_prompt_for_option() {
   exit 78
 }
 
-# Prints advice for the operator. Under recover.sh, the advice is only logged, because recover.sh ends with its own.
+# Prints advice, such as what to run next. Under recover.sh, only logs it, because recover.sh gives its own advice.
 advise() {
   local text="$1"
   if is_run_by_recover_sh; then debug "${text}"; else info "${text}"; fi
@@ -5177,9 +5200,9 @@ report_error() {
 # == processes.sh
 # Ends the background jobs when a script exits. Their subshells are ended too, because a job does not forward signals.
 
-# Terminates all background jobs. Every process is suspended first, so that none can start a new process, or report
-# another's termination as a failure.
-stop_jobs() {
+# Terminates all background jobs. All their processes are suspended first. Otherwise one of them could start a new
+# process, or report the termination of another as a failure.
+stop_background_jobs() {
   local running pid frozen
   local -a pids
   running=$(jobs -p)
@@ -5204,10 +5227,10 @@ freeze_process_tree() {
 
 # == prompts.sh
 
-# Like `read`, for a line that the operator types. It fails at the end of the input, and after an hour.
+# Reads a line that the operator types, with the arguments of `read`. Fails at end of input, or after an hour.
 read_typed_line() {
   local question status=0
-  # Lock a file during the prompt, so that other scripts can see why this one is waiting (require_no_open_prompt).
+  # Lock a file during the prompt, so that other scripts can tell that this script is waiting for an answer.
   if [[ -n "${SHARED_SCRATCH:-}" ]]; then
     exec {question}>"${SHARED_SCRATCH}/question"
     echo "${BASHPID}" >&"${question}"
@@ -5256,8 +5279,8 @@ ask_for_secret() {
 
 # == sudo.sh
 
-# Puts sudo before each command in a message, so that an operator who used sudo can paste the command. Reads the message
-# from standard input, and prints it. Error and progress lines stay unchanged, because they only quote commands.
+# Reads a message from standard input, and prints it with sudo before each command, ready for the operator to paste.
+# Error and progress lines stay unchanged, because the commands in them are not meant to be run.
 add_sudo() {
   local commands='bash [^ 0-9-]|journalctl |fuser |kill [0-9]|ss -|ssh [^ ]+ true|ip (address|route) add '
   commands+="|$(get_service_command_pattern)" || return
@@ -5287,7 +5310,7 @@ get_service_command_pattern() {
 # Rule: once sudo has lost the operator's terminal, a script stops printing, and cancels any prompt. The log still gets
 # every line.
 
-# Finds the sudo process, as the nearest ancestor on another terminal, and exports its PID in PLAN_TERMINAL_RELAY.
+# Exports the PID of sudo in PLAN_TERMINAL_RELAY. sudo is taken to be the nearest ancestor process on another terminal.
 find_sudo_process() {
   local pid="$$" own_terminal='' parent terminal
   if [[ -n "${PLAN_TERMINAL_RELAY:-}" || ! -t 3 ]]; then return 0; fi
@@ -5328,7 +5351,7 @@ get_uptime() {
 
 # Runs a program with a time limit in seconds, such as 1.3, and returns 124 if the limit is reached. No other function
 # calls `timeout`. The program gets its own process group, so it survives the SIGHUP of a dropped SSH session. It runs
-# in the background, because bash handles Ctrl-C at once only during `wait`.
+# in the background, because bash would delay the handling of Ctrl-C during a foreground command.
 with_timeout() {
   local seconds="$1"
   local tenths started ended status=0
@@ -5340,7 +5363,7 @@ with_timeout() {
   # process group, because older releases of uutils' timeout would leave the program running.
   if ((BASHPID != $$)); then trap 'kill -- "$!" "-$!" 2>/dev/null || true; exit 130' INT TERM; fi
   wait "$!" || status=$?
-  # Some versions of `timeout` report a timeout as 125 or 137. A program can exit that way too, so check the time.
+  # Some versions of `timeout` report a timeout as 125 or 137. Those have other causes too, so check the elapsed time.
   if ((status == 125 || status == 137)); then
     read -r ended _ </proc/uptime
     if ((10#${ended/./} - 10#${started/./} >= tenths * 10)); then status=124; fi
@@ -5405,7 +5428,7 @@ get_deadline() {
 }
 
 # Prints how long ago a Unix time was, such as "3 h 12 min".
-get_age() {
+format_time_since() {
   local epoch="$1"
   local now
   now=$(date +%s)
@@ -5441,11 +5464,11 @@ use_bundled_tools() {
 }
 
 # Verifies the checksums of the bundled tools. Hashing takes about a second, which would prolong the outage in phases 2
-# to 4. So the scripts that recover.sh starts skip the hashing if no file's inode or change time has changed.
+# to 4. So a script skips the hashing if its parent, such as recover.sh, has done it and no file has changed since.
 require_bundled_tool_checksums() {
   local folder="$1" architecture="$2" expected="$3"
   local files found
-  if files=$(describe_file '%p %D %i %s %C@' "${BUNDLED_TOOLS_DIR}"/* 2>&1) \
+  if files=$(get_file_attributes '%p %D %i %s %C@' "${BUNDLED_TOOLS_DIR}"/* 2>&1) \
     && [[ "${PLAN_VERIFIED_TOOLS:-}" == "${expected} ${files}" ]]; then
     return
   fi
@@ -5468,7 +5491,7 @@ require_executable_tools() {
     die 69 "cannot execute ${unusable:-the tools in ${directory}}" \
       'copy the bundle to a file system without noexec, such as /root, and run: chmod 755 tools/*/*'
   fi
-  # A policy such as fapolicyd's can forbid execution although the file modes and the mount allow it, so try each tool.
+  # Try to run each tool, because a security policy such as fapolicyd's can block even an executable file.
   for name in 'age' 'etcd' 'etcdctl' 'etcdutl' 'jq'; do
     if [[ ! -e "${directory}/${name}" ]]; then continue; fi
     status=0
@@ -5489,7 +5512,9 @@ print_version() {
 require_commands() {
   local name
   for name in "$@"; do
-    if ! type -P "${name}" >/dev/null; then die 69 "${name} is not installed" "install it in one of ${PATH}"; fi
+    if ! type -P "${name}" >/dev/null; then
+      die 69 "${name} is not installed" "install it in one of these directories: ${PATH}"
+    fi
   done
 }
 
@@ -5510,15 +5535,16 @@ require_etcd_tools() {
 
 # Exits if a tool is older than the given version. The other arguments are a command that prints the tool's version. If
 # that command prints no version, the check passes.
-require_version() {
+require_minimum_version() {
   local minimum="$1" name="$2"
   local version
   version=$(get_tool_version "${@:2}")
   if [[ -n "${version}" ]] && ! is_successful '^1 .*disorder' sort -V -c <<<"${minimum}"$'\n'"${version}"; then
-    die 69 "${name} ${minimum} or later is required, found: ${version}" "install it in one of ${PATH}"
+    die 69 "${name} ${minimum} or later is required, found: ${version}" "install it in one of these directories: ${PATH}"
   fi
 }
 
+# Runs a command such as `jq --version`, and prints the version number in its output, or nothing.
 get_tool_version() {
   local text
   text=$("$@" 2>/dev/null) || text=''
@@ -5527,10 +5553,10 @@ get_tool_version() {
 
 # Exits if jq, openssl or find is unsuitable. GNU's and uutils' find work, but BusyBox's and toybox's lack options.
 require_base_tools() {
-  require_version 1.6 jq --version
-  require_version 1.1 openssl version
+  require_minimum_version 1.6 jq --version
+  require_minimum_version 1.1 openssl version
   if ! has_support_for_options find / -maxdepth 0 -printf ''; then
-    die 69 'find lacks options that this script needs' 'install coreutils (GNU or uutils) and findutils'
+    die 69 'the find command lacks options that this script needs' 'install coreutils (GNU or uutils) and findutils'
   fi
 }
 
@@ -5543,13 +5569,13 @@ require_gnu_tar() {
   require_commands tar
   version=$(get_output_allowing_failure '^[12] .*(unrecognized|unknown|usage)' tar --version)
   if [[ "${version}" != *'GNU tar'* ]]; then
-    die 69 "GNU tar is required, found: ${version%%$'\n'*}" "install it in one of ${PATH}"
+    die 69 "GNU tar is required, found: ${version%%$'\n'*}" "install it in one of these directories: ${PATH}"
   fi
-  require_version 1.29 tar --version
+  require_minimum_version 1.29 tar --version
 }
 
-# Exits if any of the programs below is BusyBox's version, which lacks options that the scripts use. This is checked
-# first, because the resulting errors would look like a lock conflict or a damaged file.
+# Exits if any of the programs below is BusyBox's version, which lacks options that the scripts use. This check runs
+# first, because BusyBox's errors would otherwise look like a lock conflict or a damaged file.
 require_no_busybox() {
   local busybox name path
   local -a applets=()
@@ -5568,14 +5594,14 @@ require_no_busybox() {
 main() {
   begin_run "$@"
   preflight
-  present_plan
+  make_and_show_restore_plan
   exit 3
 }
 
 print_title() { if ! is_step_of_another_script; then info "${SCRIPT}"; fi; }
 
 # If phase 1 has started check.sh, appends the log of check.sh to the log of phase 1.
-end_run() {
+log_end_of_run() {
   if [[ -n "${PLAN_SCRATCH}" ]]; then cat -- "${LOG_FILE}" >>"${PLAN_SCRATCH}/log"; fi
 }
 
@@ -5592,7 +5618,7 @@ begin_run() {
   SHARED_SCRATCH="${SCRATCH}" # a background job replaces SCRATCH with a directory of its own
   # shellcheck disable=SC2034  # check.sh records no events
   LOG_FILE="${SCRATCH}/log" EVENT_QUEUE="${SCRATCH}/events"
-  ERROR_FILE="${SCRATCH}/errors" CHANGE_COUNT_FILE="${SCRATCH}/changes" # end_run reports their contents
+  ERROR_FILE="${SCRATCH}/errors" CHANGE_COUNT_FILE="${SCRATCH}/changes" # recorded as events on exit
   : >"${ERROR_FILE}"
   : >"${CHANGE_COUNT_FILE}"
   trap 'clean_up "$?"' EXIT
@@ -5603,7 +5629,7 @@ begin_run() {
 
   find_sudo_process
   start_heartbeat
-  SCRATCH="${PLAN_SCRATCH:-${SCRATCH}}" # a script that a phase has started shares that phase's directory
+  SCRATCH="${PLAN_SCRATCH:-${SCRATCH}}" # a child script of a phase shares the phase's temporary directory
   require_no_busybox
   if declare -F select_hosts >/dev/null; then select_hosts; fi
   LOG_NAME="${JOB}${TARGET:+:${TARGET}}@${HOST}"
@@ -5614,7 +5640,7 @@ begin_run() {
   load_new_addresses .
 }
 
-# Logs and runs a command that changes something. Its output is shown only if it fails.
+# Logs and runs a command that changes something. The command's output is shown only if it fails.
 run() {
   local running_command # the ERR trap prints this if the command fails
   printf -v running_command '%q ' "$@"
@@ -5634,7 +5660,7 @@ report_failed_command() {
     if ((status == 124)); then retry+=". It timed out: to wait longer, add --wait-factor $((4 * WAIT_FACTOR))"; fi
     die 1 "command failed with status ${status}: ${failed_command% }" "correct the cause, then ${retry}"
   fi
-  report_failed_read "${status}" "${line}"
+  exit_after_failed_query "${status}" "${line}"
 }
 
 # Handles Ctrl-C and SIGTERM: tells the operator how to continue, and exits.
@@ -5652,19 +5678,19 @@ clean_up() {
   trap '' TERM # a second signal would interrupt the cleanup
   set +e
   if ((status == 70)); then status=1; fi # die exits with 70 in place of 1
-  stop_jobs
+  stop_background_jobs
   for hook in "${EXIT_HOOKS[@]}"; do "${hook}" "${status}"; done
   for hook in "${SHARED_SCRATCH}"/exit-hook.*; do # hooks that subshells have registered
     if [[ -e "${hook}" ]]; then "${hook##*.}"; fi
   done
   stop_heartbeat
-  end_run "${status}"
+  log_end_of_run "${status}"
   rm -rf -- "${SHARED_SCRATCH:?}"
   exit "${status}"
 } 2>/dev/null
 
-# Locks the data directory and makes it the working directory. Child processes inherit the lock. So if the script is
-# killed, a tool that it left running still keeps a new run from starting.
+# Locks the data directory and makes it the working directory. Child processes inherit the lock. So even if this script
+# is killed, no new run can start until the programs that it started have exited.
 lock_and_enter_data_dir() {
   local directory
   directory=$(get_nearest_existing_directory "${DATA_DIR}")
@@ -5673,10 +5699,10 @@ lock_and_enter_data_dir() {
   if ! take_lock 10 "${LOCK_FD}"; then
     require_no_open_prompt
     die 75 'another recovery script, or a tool that it started, is running on this machine' \
-      "wait for it (fuser -v ${directory@Q} lists it), then run this script again"
+      "wait for that process to exit (fuser -v ${directory@Q} lists it), then run this script again"
   fi
   if [[ ! -d "${DATA_DIR}" ]]; then
-    mkdir -- "${SHARED_SCRATCH}/empty" # on a new machine, relative paths must not match any file
+    mkdir -- "${SHARED_SCRATCH}/empty" # no data directory yet: work in an empty one, where no file is found
     directory="${SHARED_SCRATCH}/empty"
   fi
   cd -P -- "${directory}"
@@ -5690,5 +5716,5 @@ SELF=$(readlink -f -- "$0")
 RUN_DIR=''            # this recovery's state directory, plan-recovery/PLAN-N; a preflight check sets it
 TARGET=''             # the host that the script acts on, if that is not this host
 EXIT_HOOKS=()         # functions that are called with the exit status
-declare -A OPTIONS=() # the command line, by flag
+declare -A OPTIONS=() # maps each given command-line flag to its value
 main "$@"

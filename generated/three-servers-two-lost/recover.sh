@@ -239,11 +239,11 @@ readonly -A JOB_OF=( # for each role: its script, where it runs (recovery host o
 # every change. The loop ends when a step calls `finish`, which exits.
 main() {
   initialize_from_bundle "$@"
-  choose_scripts
+  choose_recovery_host_and_scripts
   open_summary_file
   if [[ ! -f "${CALLER_DIR}/recover.sh" ]]; then info "To paste the commands that follow, first run: cd ${PWD@Q}"; fi
-  trap 'finish_interrupted 130' INT
-  trap 'finish_interrupted 143' TERM
+  trap 'finish_after_interrupt 130' INT
+  trap 'finish_after_interrupt 143' TERM
   require_valid_plan_options
   load_local_etcd_login
   REQUESTS=$(list_given_options --replace --retire --reattach --join --database --compare --approve --accept --promote --rebuild)
@@ -262,7 +262,8 @@ main() {
   report_old_cluster
   if is_status_only; then report_progress; fi
   warn_of_late_partition_options
-  # Promote now, unless phase 4 has to come first: to force a new Swarm cluster, or as part of a saved restore plan.
+  # Run any pending promotions now. They wait for phase 4 instead if that phase has to force a new Swarm cluster, or if
+  # a saved restore plan is being applied.
   if [[ "${NEEDS_FORCE_NEW_CLUSTER}" == 'no' && -z "${OPTIONS[--plan]:-}" ]]; then run_pending_promotions; fi
   while true; do
     decide
@@ -273,7 +274,7 @@ main() {
 
 # Chooses the recovery host, and fills SCRIPTS with the recovery's scripts, in order. Each entry has the form "SCRIPT
 # ROLE HOST TARGET WHEN FLAG...". ROLE is the kind of script, HOST is where it runs, and TARGET is the host it acts on.
-choose_scripts() {
+choose_recovery_host_and_scripts() {
   local found='' step role target when path place flags host
   select_recovery_host "${found}"
   SCRIPTS=()
@@ -313,12 +314,13 @@ require_valid_host_options() {
 warn_of_late_partition_options() {
   if [[ -z "${FINISHED_PHASES}" ]]; then return; fi
   if [[ -n "${OPTIONS['--hold-promotions']:-}" ]] && is_restored_data_current; then
-    warn '--hold-promotions has no effect, because quorum has been restored without it. If an instance returns with newer commits, see Rows that were set aside in no-primary.md'
+    warn '--hold-promotions has no effect, because quorum has already been restored without that option. If an instance returns with newer commits, see Rows that were set aside in no-primary.md'
   elif [[ -n "${OPTIONS['--no-partition']:-}" && -n "${HELD_SCOPES}" ]] && ! is_restored_data_current; then
     warn '--no-partition has no effect once quorum has been restored. To promote a node without waiting for its absent instances, use --promote'
   fi
 }
 
+# Succeeds if the bundle has a reattach script for the host, and no option asks to remove the host.
 can_reattach() {
   local host="$1"
   local row
@@ -351,10 +353,11 @@ cache_piped_private_key() {
 
 # ---- decide: these functions only read variables, so the same observations always lead to the same action.
 
-# This table decides the next step, both for a real run and for --status. The OBSERVATION column names a function. The
-# first row whose function succeeds is chosen. The stages follow the order of SCRIPTS, the list of the recovery's
-# scripts. All replacement hosts join before the operator returns to the recovery host, so that each database is updated
-# only once. A script's role is its kind, such as `join`. The next step is one of:
+# This table decides the next step, both for a real run and for --status. Each row names a function in its OBSERVATION
+# column, and the first row whose function succeeds is chosen.
+# The stages follow the order of SCRIPTS, the list of the recovery's scripts. All replacement hosts join before the
+# databases are updated, so that each database is updated only once.
+# A script's role is its kind, such as `join`. The next step is one of:
 #   run ROLE...   run this host's next script with one of these roles, if the function succeeds for its target host
 #   hand-over     send the operator to another host, to run the script that the function has stored in ROW
 #   set-up        reinstall this server's backup and monitoring timers, and continue the run
@@ -363,14 +366,14 @@ readonly TRANSITIONS='
   STAGE      OBSERVATION                     NEXT STEP
   outage     find_old_cluster_host           hand-over
   outage     is_waiting_for_voters           wait
-  outage     is_status_of_healthy_cluster       idle
+  outage     is_status_with_nothing_to_show  idle
   outage     find_removal_of_this_host       hand-over
   quorum     needs_quorum_restore            run prepare restore rewrite start
   return     is_returning_with_disk          run reattach client-restart
   removal    is_host_to_be_removed           run remove
   join       is_joining_as_new_host          run join
   join       can_set_up_joined_server        set-up
-  clients    is_client_pending               run client-swarm client-clear client-join clients
+  clients    is_script_needed_by_client      run client-swarm client-clear client-join clients
   clients    find_next_unreplaced_client     hand-over
   clients    find_quarantined_client         hand-over
   databases  find_missing_server_for_status  hand-over
@@ -379,19 +382,19 @@ readonly TRANSITIONS='
   verify     can_set_up_recovery_host        set-up
   end        is_cluster_unreadable           inconclusive
   end        find_pending_script_elsewhere   hand-over
-  end        must_operator_choose_primary                   no-primary
+  end        must_operator_choose_primary    no-primary
   end        find_pending_verification       hand-over
   end        is_re_add_postponed             postponed
   end        find_host_to_replace            hand-over
-  end        find_script_on_recovery_host              hand-over
+  end        find_script_on_recovery_host    hand-over
   end        has_database_filter             other-databases
   end        has_unrestored_databases        unrestored
-  end        is_this_host_missing_timers             not-set-up
+  end        is_this_host_missing_timers     not-set-up
   end        find_server_to_set_up           hand-over
   end        true                            finished'
 
 # Chooses the next step from the TRANSITIONS table. Sets ACTION to that step, and ROW to its script's entry in SCRIPTS.
-# The entries before index POSITION are the scripts that this run has already run or skipped.
+# This run has already run or skipped the entries of SCRIPTS before index POSITION.
 decide() {
   local stage observation next_step roles
   ACTION='' ROW='' ELSEWHERE='' MUST_HAND_OVER='no'
@@ -408,8 +411,8 @@ decide() {
   if [[ "${stage} ${ACTION}" == 'clients hand-over' ]]; then record_unreplaced_hosts; fi
 }
 
-# Succeeds if the chosen next step relies on another host that might be destroyed. This happens when etcd cannot be
-# read, because etcd has the operator's decisions about which hosts to replace or retire.
+# Succeeds if the chosen next step relies on another host that might be lost for good. The operator's decisions to
+# replace or retire hosts are kept in etcd, so they are unknown while etcd cannot be read.
 is_next_step_uncertain() {
   local host
   read -r _ _ host _ <<<"${ROW}"
@@ -467,7 +470,7 @@ is_script_pending() {
     prepare | restore | rewrite | start) true ;; # needs_quorum_restore has already decided this
     remove)
       ! is_removed "${host}" \
-        && { is_destroyed "${host}" || is_replacement_machine "${host}" || ! is_back_in_cluster "${host}"; }
+        && { is_lost_for_good "${host}" || is_replacement_machine "${host}" || ! is_back_in_cluster "${host}"; }
       ;;
     client-swarm) [[ -n "${LAST_APPLIED}" ]] && ! is_back_in_cluster "${host}" ;; # client hosts are down until started
     client-clear) ! is_back_in_cluster "${host}" && ! is_listed "${host}" "${CLIENTS_WITHOUT_OLD_DATA}" ;;
@@ -478,8 +481,8 @@ is_script_pending() {
   esac
 }
 
-# Succeeds if another host's script may still be pending, although this run is already past it in SCRIPTS. Hosts return
-# in any order, so a host that comes earlier in that list may still be missing.
+# Succeeds if another host's script must be considered again, although this run has moved past it in SCRIPTS. Hosts
+# return in any order, so a host from earlier in that list may still be missing.
 may_revisit_earlier_script() {
   local role="$1" host="$2"
   if [[ "${role}" == 'client-swarm' ]]; then return 1; fi
@@ -490,29 +493,28 @@ may_revisit_earlier_script() {
 #   Every host waits if the API is down, or if this run has already applied a script.
 #   Every host waits for phases 1 to 4 while a server is not yet a voting member.
 #   The recovery host also waits for all other scripts, unless an option requests specific work.
-#   With --yes, the only such scripts that it waits for are those of hosts that return with their disks.
+#   With --yes, that last rule covers only the scripts of hosts that return with their disks.
 must_wait_for_other_host() {
   local role="$1" host="$2"
   if [[ -n "${LAST_APPLIED}" || "${host}" == "${HOST}" || "${IS_API_DOWN}" == 'yes' ]]; then return 0; fi
   if is_restore_phase "${role}"; then
-    lacks_voter
+    has_non_voting_server
   else
     [[ "${HOST}" == "${RECOVERY_HOST}" && -z "${REQUESTS}" ]] \
       && { is_one_of "${role}" reattach client-restart || ! is_unattended; }
   fi
 }
 
-# Succeeds if this is a removal script that --yes alone must not start. An option must confirm the removal of every host
-# that the operator has declared permanently lost. The reason is that the first removal script drops the database nodes
-# of all those hosts.
+# Succeeds if the script would remove hosts without the operator's explicit consent, in a run with --yes. The first
+# removal script drops the database nodes of all permanently lost hosts. So an option must confirm the removal of each.
 lacks_removal_confirmation() {
   local role="$1" host="$2"
   [[ "${role}" == 'remove' ]] && is_unattended || return
-  has_unconfirmed_removal "${OPTIONS[--also]:-}" || { is_destroyed "${host}" && ! is_removal_confirmed "${host}"; }
+  has_unconfirmed_removal "${OPTIONS[--also]:-}" || { is_lost_for_good "${host}" && ! is_removal_confirmed "${host}"; }
 }
 
-# Succeeds if a host's removal still needs confirmation. The operator has declared that host permanently lost, but no
-# option of this run asks to remove it, and neither does the inventory. The hosts in the argument are ignored.
+# Succeeds if any permanently lost host has an unconfirmed removal. --replace or --retire in this run confirms a
+# removal, and so does the inventory. The optional argument lists hosts to ignore.
 has_unconfirmed_removal() {
   local excepted="${1:-}"
   local host
@@ -524,10 +526,12 @@ has_unconfirmed_removal() {
   return 1
 }
 
+# Succeeds if --replace or --retire names the host, or if the inventory declares it destroyed.
 is_removal_confirmed() { is_removal_requested "$1" || is_listed "$1" "${DESTROYED_HOSTS}"; }
 
 is_removal_requested() { is_listed "$1" "${OPTIONS[--replace]:-},${OPTIONS[--retire]:-}"; }
 
+# Succeeds if this run applies scripts without asking, because --yes is given.
 is_unattended() { [[ -n "${OPTIONS[--yes]:-}" ]] && ! is_status_only; }
 
 # Succeeds if there is nothing to do but wait: the cluster has quorum, and the servers that are down are expected to
@@ -545,18 +549,18 @@ find_removal_of_this_host() {
 }
 
 # Succeeds if the cluster has all of its servers, and its etcd has no record of a recovery with this bundle.
-is_healthy_without_recovery() { is_etcd_without_recovery && ! lacks_voter; }
+is_healthy_without_recovery() { is_etcd_without_recovery && ! has_non_voting_server; }
 
 # Succeeds if etcd could be read, and has no record of a recovery with this bundle.
 is_etcd_without_recovery() { [[ -n "${RECORDS}" && "${IS_ANNOUNCED}" == 'no' ]]; }
 
 # Succeeds if --status has nothing to report, because the cluster is healthy and no recovery has been made or requested.
-is_status_of_healthy_cluster() {
+is_status_with_nothing_to_show() {
   is_status_only && is_healthy_without_recovery && [[ -z "${REQUESTS}${OPTIONS[--from]:-}" ]]
 }
 
 # Succeeds if a server that the API lists is not a voting member.
-lacks_voter() {
+has_non_voting_server() {
   local host
   for host in "${SERVERS[@]}"; do
     if is_registered "${host}" && ! is_back_in_cluster "${host}"; then return 0; fi
@@ -573,9 +577,9 @@ is_reattach_skipped_by_promote() {
   [[ -n "${OPTIONS[--promote]:-}" && "${role}" == 'reattach' ]] && is_listed "${host}" "${DOWN_HOSTS}"
 }
 
-# Succeeds if phases 1 to 4, which restore quorum, may still have to run. Always fails with --quorum-intact. Otherwise
-# the recovery host assumes so, and lets the phases' dry runs decide. Any other host assumes so if the API is down, or
-# if etcd has no record of a recovery.
+# Succeeds if phases 1 to 4, which restore quorum, may still have to run. With --quorum-intact, this always fails.
+#   On the recovery host, it otherwise succeeds, and the phases' dry runs then show whether they have work to do.
+#   On any other host, it succeeds if the API is down, or if etcd has no record of a recovery.
 needs_quorum_restore() {
   if [[ -n "${OPTIONS['--quorum-intact']:-}" ]]; then return 1; fi
   [[ "${HOST}" == "${RECOVERY_HOST}" ]] || ! is_cluster_up || is_etcd_without_recovery
@@ -585,27 +589,29 @@ needs_quorum_restore() {
 # that. The operator's decisions and the state of the restored cluster take precedence over the inventory.
 is_returning_with_disk() {
   local host="$1" when="$2"
-  if is_destroyed "${host}" || is_removed "${host}" || is_replacement_machine "${host}"; then return 1; fi
+  if is_lost_for_good "${host}" || is_removed "${host}" || is_replacement_machine "${host}"; then return 1; fi
   if is_still_joining "${host}"; then return 1; fi
   [[ "${host}" == "${HOST}" || "${when}" == 'always' ]] || is_listed "${host}" "${OPTIONS[--reattach]:-}"
 }
 
 is_host_to_be_removed() {
   local host="$1" when="$2"
-  [[ "${when}" == 'always' ]] || is_destroyed "${host}" || is_replacement_machine "${host}" \
+  [[ "${when}" == 'always' ]] || is_lost_for_good "${host}" || is_replacement_machine "${host}" \
     || is_listed "${host}" "${OPTIONS[--reattach]:-}"
 }
 
 is_joining_as_new_host() {
   local host="$1" when="$2"
-  if is_destroyed "${host}"; then return 1; fi
+  if is_lost_for_good "${host}"; then return 1; fi
   if [[ "${when}" == 'always' && "${host}" != "${HOST}" ]] && is_retired "${host}"; then return 1; fi
   if [[ "${when}" == 'always' ]] || is_listed "${host}" "${OPTIONS[--join]:-}"; then return 0; fi
   is_still_joining "${host}" || { [[ "${host}" == "${HOST}" ]] && is_removed "${HOST}"; }
 }
 
+# Succeeds if the argument is this host, and its join script was interrupted after the host had joined.
 is_still_joining() { [[ "$1" == "${HOST}" && "${IS_JOIN_UNFINISHED}" == 'yes' ]]; }
 
+# Succeeds if this run should now install the backup and monitoring timers on a server other than the recovery host.
 can_set_up_joined_server() { [[ "${HOST}" != "${RECOVERY_HOST}" ]] && can_set_up_this_server; }
 
 # The recovery host gets its backup and monitoring timers last, so that its first backup does not delay the recovery.
@@ -622,9 +628,9 @@ find_server_to_set_up() {
   [[ -n "${host}" ]] && ROW="before/install-timer.sh install-timer ${host} ${host}"
 }
 
-# Succeeds if the script with this role applies to a client host, given whether that host returns or joins as a new
-# host.
-is_client_pending() {
+# Succeeds if a client host needs the script with this role. A client host needs different scripts depending on whether
+# it returns with its disk or joins as a new host.
+is_script_needed_by_client() {
   local host="$1" when="$2" role="$3"
   case "${role}" in
     client-swarm) is_returning_with_disk "${host}" "${when}" ;;
@@ -644,8 +650,9 @@ find_next_unreplaced_client() {
 
 # Succeeds if a client host has a quarantined Postgres instance. Sets ROW to that host's promote script, because the
 # instance's WAL can only be checked there.
-# An instance may have to stay quarantined, and must not block verification forever. So this function fails on a server
-# until the run has changed something. It fails on a client host until that host's own instances have rejoined.
+# An instance may have to stay quarantined, and must not block verification forever. So the function fails:
+#   on a server, until this run has changed something;
+#   on a client host, until that host's own instances have rejoined.
 find_quarantined_client() {
   local host
   if is_listed "${HOST}" "${WAITING_CLIENTS}" || find_pending_script_elsewhere; then return 1; fi
@@ -673,11 +680,12 @@ find_unreplaced_server() {
 # databases have not. A real run instead retries the databases first, and names that server only if they still fail.
 find_missing_server_for_status() { is_status_only && [[ "${INCIDENT}" == checked* ]] && find_unreplaced_server; }
 
+# Succeeds if a replaced host may still lack the database instances that it had before.
 needs_instances_re_added() { [[ "${LACKS_INSTANCES}" != 'no' ]]; }
 
-# Succeeds if no database node is on hold without a primary. Verification should wait until the operator has decided
-# about such a node. It would take minutes, restart the servers, and only report the node as broken. Databases in
-# --skip-verification are ignored.
+# Succeeds if every database node has a primary, as far as the holds show. Databases in --skip-verification are ignored.
+# Verification is pointless while a node is held: it would take minutes, restart the servers, and report the node as
+# broken. So the operator should decide about the held node first.
 has_every_primary() {
   local scope
   for scope in ${HELD_SCOPES}; do
@@ -698,11 +706,11 @@ find_pending_script_elsewhere() {
   ! is_one_of "${role}" '' re-add verify clients && ROW="${ELSEWHERE}"
 }
 
-# Succeeds if the recovery has not been verified yet, and sets ROW to the recovery host's pending script. After a host
-# is removed, this verification comes before the operator is asked for a replacement machine.
+# Succeeds if the recovery has not been verified yet, and sets ROW to the recovery host's pending script. After a
+# removal, the cluster is verified first. Only then is the operator asked for a replacement machine.
 find_pending_verification() { [[ "${INCIDENT}" == open* ]] && find_script_on_recovery_host; }
 
-# Succeeds if the re-add script has refused in this run, so that some database instances are still missing.
+# Succeeds if the re-add script has refused to proceed in this run. Some database instances are then still missing.
 is_re_add_postponed() { [[ -n "${POSTPONED}" ]]; }
 
 # Succeeds if a removed host still needs a new machine, and sets ROW to the next script for that machine.
@@ -719,6 +727,7 @@ find_host_to_replace() {
 # recovery host, because earlier rows of TRANSITIONS have handled all other hosts.
 find_script_on_recovery_host() { [[ -n "${ELSEWHERE}" ]] && ROW="${ELSEWHERE}"; }
 
+# Succeeds if --database limits this run to some of the databases.
 has_database_filter() { [[ -n "${OPTIONS[--database]:-}" ]]; }
 
 has_unrestored_databases() { [[ -n "${UNRESTORED}" ]]; }
@@ -732,6 +741,7 @@ record_remaining_work() {
   record_unreplaced_hosts
 }
 
+# Adds each removed host that still needs a new machine to the summary's "Left to do" line.
 record_unreplaced_hosts() {
   local hosts host
   hosts=$(list_unreplaced_hosts)
@@ -782,9 +792,9 @@ is_back_in_cluster() {
 is_host_up() { is_back_in_cluster "$1" && ! is_listed "$1" "${DOWN_HOSTS}"; }
 
 # Succeeds if the operator has declared a host permanently lost, by deciding to replace or retire it. A host that has
-# come back no longer counts as lost. The exception is a host that --replace or --retire names in this run: its removal
-# script then runs, and explains why it refuses.
-is_destroyed() {
+# come back no longer counts, unless this run names it with --replace or --retire. That exception lets the removal
+# script run, and explain why it will not remove a running host.
+is_lost_for_good() {
   local host="$1"
   [[ -n "${LOST_HOST_ACTION_OF["${host}"]:-}" ]] \
     && { is_host_still_missing "${host}" || is_removal_requested "${host}"; }
@@ -823,11 +833,11 @@ act() {
     wait) finish_with_quorum_intact ;;
     idle) finish 78 stopped 'Quorum is intact, and no recovery is in progress.' ;;
     unread)
-      if [[ "${HOST}" != "${RECOVERY_HOST}" ]]; then info "If this repeats, run bash recover.sh --status on ${RECOVERY_HOST}"; fi
+      if [[ "${HOST}" != "${RECOVERY_HOST}" ]]; then info "If etcd still cannot be read next time, run bash recover.sh --status on ${RECOVERY_HOST}"; fi
       finish 75 stopped "Could not read from etcd what has been decided about the lost hosts, so the next step is not known. Run recover.sh again."
       ;;
     inconclusive)
-      finish 75 stopped 'Could not tell what is left, because the cluster does not answer. Run recover.sh again.'
+      finish 75 stopped 'Could not tell which steps are left, because the cluster does not answer. Run recover.sh again.'
       ;;
     no-primary) finish_without_primary ;;
     postponed)
@@ -918,7 +928,7 @@ run_script() {
   fi
   if [[ -n "${OPTIONS[--plan]:-}" && "${role}" == 'prepare' ]]; then flags='--plan --fenced --identity'; fi
 
-  if ! is_confirmed "${role}"; then
+  if ! may_apply_without_asking "${role}"; then
     remember_summary_position
     if is_status_only && [[ -z "${OPTIONS[--verbose]:-}" ]]; then
       dry_run_script_quietly "${script}" "${role}" "${flags}" || status=$?
@@ -967,8 +977,8 @@ start_script() {
   bash "${script}" "${arguments[@]}" "${passed[@]}" >&2 9<<<"${IDENTITY}"
 }
 
-# Prints the options to pass to a script, one word per line. --also and --retire include the lost hosts that earlier
-# runs have saved, because a database has to drop all of its lost hosts in one update.
+# Prints the options to pass to a script, one word per line. --also and --retire list lost hosts, including those
+# declared lost in earlier runs. A database has to drop all of its lost hosts in one update.
 list_passed_options() {
   local script="$1" mode="$2"
   local flag hosts
@@ -1014,7 +1024,7 @@ read_summary() {
 #   A new server's timers could not be installed. See set_up_this_server.
 is_failure_tolerated() {
   local role="$1" status="$2"
-  if has_requested_flag --confirm; then return 1; fi
+  if has_requested_option --confirm; then return 1; fi
   if [[ "${role}" == 'install-timer' ]] && ! is_one_of "${status}" 3 130 137 143; then return 0; fi
   [[ "${role}" == 'promote' && "${status}" == 75 && -z "${OPTIONS[--promote]:-}" ]] && ! is_rolled_back
 }
@@ -1025,14 +1035,14 @@ get_log_size() {
 }
 
 # Handles a failed script. If the script lacks an input, asks the operator for it and retries. Otherwise ends the run
-# with advice. The exception is a refusal by the re-add script, which typically needs applications to pause their
-# writes. The run then continues, so that the verify script runs and backups resume.
+# with advice. The exception is a refusal by the re-add script, usually because applications must first pause their
+# writes. The run then continues, so that the cluster is verified and backups resume.
 handle_script_failure() {
   local status="$1" script="$2" role="$3" flags="$4"
   local unread
-  if ((status == 130 || status == 143)); then finish_interrupted "${status}"; fi
+  if ((status == 130 || status == 143)); then finish_after_interrupt "${status}"; fi
   if ((status == 137)); then report_error "${script} was killed, and could not finish" 'run recover.sh again'; fi
-  if has_requested_flag --from || has_requested_flag --identity || has_requested_flag --confirm; then
+  if has_requested_option --from || has_requested_option --identity || has_requested_option --confirm; then
     ask_for_backup
     run_script "${script}" "${role}" "${flags}"
     return
@@ -1060,16 +1070,16 @@ handle_script_failure() {
   finish "${status}" stopped "${script} stopped. Follow its advice, then run recover.sh again." "${script}" "${HOST}"
 }
 
-# Sends the operator to a server that is still down. Called when a node still has no primary despite --promote. If none
-# of the node's instances is reachable, one of its hosts has to come back first.
+# Sends the operator to a server that is still down. Called when a database node has no primary despite --promote. The
+# node may have no reachable instance, and then one of its hosts has to come back first.
 refer_to_host_of_held_node() {
   ACTION='skip'
   while [[ "${ACTION}" == 'skip' ]]; do decide; done
   if [[ "${ACTION}" == 'hand-over' ]] && is_reattach_skipped_by_promote "${ROW}"; then continue_on_other_host "${ROW}" 75; fi
 }
 
-# Sends the operator to a server that still has to be replaced, if there is one. Called after updating or verifying the
-# databases has failed, so that etcd does not stay short of voting members.
+# Sends the operator to a server that still has to be replaced, if there is one. Called when a database update or
+# verification has failed. Such a failure must not keep etcd short of voting members.
 refer_to_unreplaced_server() {
   local status="$1"
   if ! find_unreplaced_server; then return 0; fi
@@ -1079,8 +1089,8 @@ refer_to_unreplaced_server() {
   continue_on_other_host "${ROW}" "${status}"
 }
 
-# Checks whether phase 1 refused because the restored cluster has just regained quorum, for example after one of its
-# servers rebooted. In that case the earlier recovery continues, and no new one is needed.
+# Resumes the earlier recovery if the restored cluster has just regained quorum, for example after a server's reboot.
+# Called when phase 1 has refused to begin a new recovery, since regained quorum may be the reason.
 resume_earlier_recovery() {
   observe_cluster
   observe_this_host
@@ -1095,7 +1105,7 @@ resume_earlier_recovery() {
 
 # Succeeds if a script may be applied without asking the operator. One confirmation covers phases 1 to 4, because
 # databases may be down until phase 4, and a prompt between two phases would prolong the outage.
-is_confirmed() {
+may_apply_without_asking() {
   local role="$1"
   if is_status_only; then return 1; fi
   [[ -n "${OPTIONS[--yes]:-}" ]] || { [[ -n "${LAST_APPLIED}" ]] && is_restore_phase "${role}"; }
@@ -1109,9 +1119,9 @@ confirm_script() {
   if [[ -n "${OPTIONS['--save-plan']:-}" && "${IS_PLAN_SHOWN}" == 'yes' ]]; then finish_with_saved_plan; fi
   if [[ -n "${OPTIONS['--save-plan']:-}" ]]; then finish 3 here "Next: ${script}, here on ${HOST}, run: bash recover.sh" "${script}"; fi
   if [[ ! -t 0 ]]; then die 64 "cannot ask whether to apply ${script}" 'run recover.sh in a terminal, or add --yes'; fi
-  # Do not ask about a removal or a promotion that has no new effects. Each lost host has its own removal script, but
-  # the first script's prompt has already named all lost hosts. The promote script has no effects if it only cleans up
-  # after a promotion on another host.
+  # Skip the prompt for a removal or a promotion that has no new effects. There are two such cases:
+  #   The prompt for the first lost host's removal has already named all lost hosts.
+  #   The promote script only has to clean up after a promotion on another host.
   if ! is_one_of "${role}" remove promote || has_unconfirmed_effects "${role}"; then
     if is_one_of "${role}" prepare remove; then show_equivalent_command "${TYPED_OPTIONS[@]}"; fi
     show_effects false
@@ -1147,6 +1157,7 @@ has_unconfirmed_effects() {
   return 1
 }
 
+# Prints "What happens": the effects that the last dry run has reported. If the argument is `true`, none is left out.
 show_effects() {
   local all="$1"
   local irreversible
@@ -1229,9 +1240,10 @@ require_valid_plan_options() {
   fi
 }
 
-# Prints the option that tells phase 1 where its restore plan is, one word per line. The dry run gets --save-plan, and
-# writes the plan to file descriptor 7 for the operator to confirm. The run with --apply gets --plan, and reads the same
-# plan back. With --yes there is no dry run and no option, so phase 1 makes a plan and applies it at once.
+# Prints the option that tells phase 1 where its restore plan is, one word per line.
+#   A dry run gets --save-plan, and writes the plan to file descriptor 7 for the operator to confirm.
+#   The run with --apply gets --plan, and reads the same plan back.
+#   With --yes there is no dry run, so phase 1 gets no option. It makes a plan and applies it at once.
 list_plan_options() {
   local mode="$1"
   if [[ -n "${OPTIONS[--plan]:-}" ]]; then
@@ -1267,6 +1279,7 @@ add_partition_answer_to_plan() {
   printf '%s\n' "${plan}" >/dev/fd/7
 }
 
+# Ends a run with --save-plan: saves the restore plan, and prints the command that applies it.
 finish_with_saved_plan() {
   local fenced given command
   local -a words=(--yes --plan "${OPTIONS['--save-plan']}")
@@ -1305,9 +1318,9 @@ observe_this_host() {
   fi
 }
 
-# Sets IS_JOIN_UNFINISHED if this machine has joined as a new server, but the join script has not finished. From the
-# cluster's state, the machine looks like a server that has returned with its old disk. So this function checks for the
-# join script's marker file.
+# Sets IS_JOIN_UNFINISHED if this machine has joined as a new server, but the join script has not finished. Only the
+# join script's marker file can show that. To the cluster, the machine looks like a server that has returned with its
+# disk.
 observe_unfinished_join() {
   local RUN_DIR
   IS_JOIN_UNFINISHED='no'
@@ -1385,7 +1398,7 @@ observe_cluster() {
     IFS=';' read -r WAITING_CLIENTS RETIRED_HOSTS UNRESTORED HELD_SCOPES LACKS_INSTANCES recovery_id incident set_up \
       <<<"${summary}"
     if is_recovery_of_this_bundle "${recovery_id}"; then IS_ANNOUNCED='yes' INCIDENT="${incident}"; fi
-    observe_set_up "${set_up}"
+    observe_missing_timers "${set_up}"
   fi
   if [[ "${LACKS_INSTANCES}" == 'no' ]] && may_need_instances_re_added; then LACKS_INSTANCES='maybe'; fi
 }
@@ -1396,7 +1409,7 @@ observe_cluster() {
 is_api_down() {
   local state
   if ! is_listening "${RECOVERY_API}" 1.3; then return 0; fi
-  state=$(probe_leader "${RECOVERY_ETCD}") || abort
+  state=$(probe_etcd_has_leader "${RECOVERY_ETCD}") || abort
   if [[ "${state}:${HOST}" == "silent:${RECOVERY_HOST}" ]]; then state=$(probe_api "${RECOVERY_API}" 2) || abort; fi
   is_one_of "${state}" no uninitialized || [[ "${state}:${HOST}" == "silent:${RECOVERY_HOST}" ]]
 }
@@ -1440,8 +1453,8 @@ list_clients_ready_to_join() {
   done
 }
 
-# Prints the lost servers, if starting them is all that is needed. Prints nothing if any registered server is no longer
-# a voting member, because that server needs a script to rejoin.
+# Prints the servers that are down but are still voting members, and so only need to be started. Prints nothing at all
+# if any registered server is not a voting member, because such a server needs a script to rejoin.
 list_absent_voters() {
   local lost="$1"
   local host absent=''
@@ -1453,9 +1466,9 @@ list_absent_voters() {
   echo "${absent}"
 }
 
-# Succeeds if the re-add script may have work that etcd has no record of. That script gives replaced hosts their
-# database instances back. Examples of such work are the recovery host's own lost instances, and anything that an option
-# requests.
+# Succeeds if the re-add script may have work to do, although etcd lists none. That script gives replaced hosts their
+# database instances back. For example, etcd does not list the recovery host's own lost instances, or work that an
+# option requests.
 may_need_instances_re_added() {
   if [[ "${HOST}" != "${RECOVERY_HOST}" ]]; then return 1; fi
   [[ -z "${RECORDS}" || -n "${OPTIONS['--writes-paused']:-}${OPTIONS[--database]:-}${OPTIONS[--rebuild]:-}" ]] \
@@ -1490,6 +1503,7 @@ load_saved_host_decisions() {
   drop_outdated_host_decisions
 }
 
+# Forgets, in memory only, the decision to replace or retire any host that has come back or been removed.
 drop_outdated_host_decisions() {
   local host
   for host in "${!LOST_HOST_ACTION_OF[@]}"; do
@@ -1528,8 +1542,8 @@ update_lost_host_decisions() {
 # No confirmation is needed, because waiting for a host loses nothing.
 # This must happen before the next script runs. That script may refuse and end the run. It may also rely on the old
 # decision, and promote an instance without waiting for the host.
-# Every host calls this, because a client host can return without running any script. A leftover decision would make
-# that host count as permanently lost at its next reboot.
+# This runs on every host, because a client host can return without running any script itself. If the decision stayed,
+# that client host would count as permanently lost at its next reboot.
 delete_withdrawn_host_decisions() {
   local withdrawn host LOG_FILE="${DATA_DIR_OF["${HOST}"]}/plan-recovery/log" LOG_NAME="recover@${HOST}"
   if is_status_only; then return 0; fi
@@ -1544,7 +1558,7 @@ delete_withdrawn_host_decisions() {
     info "${host} is no longer to be replaced or retired"
   done
   if [[ "${INCIDENT}" == open* ]]; then
-    INCIDENT=$(get_recovery_status_from_etcd) || die_timed_out 'could not read the saved decisions' 'run recover.sh again'
+    INCIDENT=$(get_recovery_status_from_etcd) || die_timed_out 'could not read the saved decisions about the lost hosts' 'run recover.sh again'
   fi
 }
 
@@ -1573,7 +1587,7 @@ list_hosts_by_decision() {
 get_removal_options() (
   local host decision hosts
   for host in "${!LOST_HOST_ACTION_OF[@]}"; do
-    if ! is_destroyed "${host}" || is_removed "${host}"; then unset 'LOST_HOST_ACTION_OF[${host}]'; fi
+    if ! is_lost_for_good "${host}" || is_removed "${host}"; then unset 'LOST_HOST_ACTION_OF[${host}]'; fi
   done
   for decision in retire replace; do
     hosts=$(list_hosts_by_decision "${decision}")
@@ -1599,7 +1613,7 @@ confirm_changed_decisions() {
       add_to_summary "Effect: ${host} expected is expected to return after all"
     fi
   done
-  if ! is_confirmed decision; then confirm_script 'The decision' decision; fi
+  if ! may_apply_without_asking decision; then confirm_script 'The decision' decision; fi
   save_changed_decisions
 }
 
@@ -1627,7 +1641,7 @@ save_changed_decisions() {
 # Logs and runs a command that changes something, as the other scripts do.
 run() {
   debug "run: $*"
-  "$@" >/dev/null || die_timed_out 'could not save the decision' 'run recover.sh again'
+  "$@" >/dev/null || die_timed_out 'could not save the decision about the lost hosts' 'run recover.sh again'
 }
 
 # ---- ask: these functions ask the operator for the facts that a script cannot observe.
@@ -1671,7 +1685,7 @@ omit_stopped_hosts() {
   local host service=''
   RUN_DIR=$(locate_recovery_directory select_current_recovery_dir)
   while read -r host; do
-    if is_recovery_in_state begun restored started; then service=$(probe_remote_service "${host}" </dev/null); fi
+    if is_recovery_in_state begun restored started; then service=$(probe_remote_control_plane "${host}" </dev/null); fi
     if [[ "${service}" != 'stopped' ]]; then echo "${host}"; fi
   done
 }
@@ -1689,9 +1703,9 @@ list_hosts_that_are_down() {
   done
 }
 
-# Succeeds if the most recent script has stopped because it needs this option. Scripts report such a need with
-# request_prompt_for_option.
-has_requested_flag() {
+# Succeeds if the most recent script has stopped because it needs the given option, such as --from. Scripts report such
+# a need with request_prompt_for_option.
+has_requested_option() {
   local flag="$1"
   local requested
   requested=$(read_summary Request | cut -d ' ' -f 1) || abort
@@ -1701,12 +1715,12 @@ has_requested_flag() {
 # Asks for the path of the backup, or for its private key, if phase 1 has stopped because it needs one of them.
 ask_for_backup() {
   local suggestion path
-  if has_requested_flag --from; then
+  if has_requested_option --from; then
     suggestion=$(read_summary Request | sed -n 's/^--from //p')
     path=$(ask_for_file 'The backup to restore' "${suggestion}" "${CALLER_DIR}")
     record_answer --from "${path}"
-  elif has_requested_flag --identity; then
-    path=$(ask_for_file 'The path of its age private key, or Enter to be asked for the key itself' - "${CALLER_DIR}")
+  elif has_requested_option --identity; then
+    path=$(ask_for_file 'The path of the age private key for the backup, or Enter to be asked for the key itself' - "${CALLER_DIR}")
     record_answer --identity "${path}"
     cache_piped_private_key
   fi
@@ -1726,14 +1740,14 @@ ask_about_fencing() {
 
 # Sets SERVERS_TO_SET_UP to the servers that lack their backup and monitoring timers, and SET_UP_STATE to what etcd says
 # about this host's timers. The argument has HOST=STATE for each server.
-observe_set_up() {
+observe_missing_timers() {
   local states="$1"
   local entry host
   for entry in ${states}; do
     host="${entry%=*}"
     if [[ "${host}" == "${HOST}" ]]; then SET_UP_STATE="${entry#*=}"; fi
     if [[ "${IS_ANNOUNCED}" == 'no' ]] || ! is_server "${host}" || ! is_registered "${host}"; then continue; fi
-    if [[ "${entry}" == *=pending ]] || { [[ "${host}" == "${HOST}" ]] && is_set_up_due "${SET_UP_STATE}"; }; then
+    if [[ "${entry}" == *=pending ]] || { [[ "${host}" == "${HOST}" ]] && is_missing_timers "${SET_UP_STATE}"; }; then
       SERVERS_TO_SET_UP+="${SERVERS_TO_SET_UP:+ }${host}"
     fi
   done
@@ -1774,7 +1788,7 @@ continue_on_other_host() {
   if [[ "${role}" == 'client-join' ]]; then options=" --join ${subject}"; fi
   if [[ "${host}" == "${HOST}" ]]; then finish_with_next_step_here "${script}" "${options}"; fi
   if [[ -n "${CREDENTIAL_DAMAGE}" && "${role} ${subject}" == "remove ${HOST}" ]]; then
-    require_ca_certificate "${DATA_DIR_OF["${HOST}"]}"
+    require_intact_ca_certificate "${DATA_DIR_OF["${HOST}"]}"
     if ! is_cluster_up; then status=75; fi
     advise_on_damaged_credentials
     options=" --remove-running ${HOST} --replace ${HOST}"
@@ -1799,17 +1813,17 @@ continue_on_other_host() {
   elif [[ "${host}" != "${RECOVERY_HOST}" ]] && ! is_status_only; then
     advise_on_absent_host "${host}"
   fi
-  if ((status == 0)) && is_blocked_by_other_host; then status=78; fi
+  if ((status == 0)) && is_unattended_run_blocked; then status=78; fi
   if [[ "${host}" == "${RECOVERY_HOST}" ]] && ! is_interactive; then options+=$(get_removal_options); fi
   if ! is_status_only; then report_absent_clients; fi
   options+=$(get_moved_option "${host}")
   # Name the next script only in unattended runs, for automation. A person needs only the host and the command.
-  if ! is_interactive; then due="$(describe_script "${script}"). "; fi
+  if ! is_interactive; then due="$(format_script_with_target "${script}"). "; fi
   finish "${status}" elsewhere "Next: ${due}Log in to ${host} (${machine}) and run: bash recover.sh${options}" "${script}" "${host}"
 }
 
 # Prints the path of the next script, with --target if the script runs on one host but acts on another.
-describe_script() {
+format_script_with_target() {
   local script="$1"
   local path host target
   read -r path _ host target _ <<<"${ROW:-}"
@@ -1826,8 +1840,8 @@ advise_on_damaged_credentials() {
 }
 
 # Succeeds if an unattended run could do nothing, because another host has to go first. The run then exits with an
-# error, so that automation can retry it until it succeeds.
-is_blocked_by_other_host() {
+# error, so that automation knows to retry.
+is_unattended_run_blocked() {
   is_unattended && [[ "${MUST_HAND_OVER}" == 'yes' && -z "${LAST_APPLIED}${REQUESTS}" ]] \
     && ! is_replacement_machine "${HOST}"
 }
@@ -1836,7 +1850,7 @@ is_blocked_by_other_host() {
 finish_with_next_step_here() {
   local script="$1" options="${2:-}"
   local word due words=()
-  due="$(describe_script "${script}"), "
+  due="$(format_script_with_target "${script}"), "
   if [[ -n "${OPTIONS[--json]:-}" ]]; then finish 3 here "Next: ${due}here on ${HOST}${options:+, with${options}}" "${script}"; fi
   for word in "${TYPED_OPTIONS[@]}"; do
     if [[ "${word}" != '--status' ]]; then words+=("${word}"); fi
@@ -1873,15 +1887,15 @@ report_absent_clients() {
   local host absent=''
   for host in "${HOSTS[@]}"; do
     if ! is_listed "${host}" "${DOWN_HOSTS}" || is_one_of "${host}" "${HOST}" "${SERVERS[@]}"; then continue; fi
-    if ! is_destroyed "${host}"; then absent+=" ${host}"; fi
+    if ! is_lost_for_good "${host}"; then absent+=" ${host}"; fi
   done
   absent=$(list_unresponsive_hosts "${absent}")
   if [[ -n "${absent}" ]]; then info "Power these client hosts on now, unless they are lost for good: ${absent//$'\n'/, }"; fi
 }
 
-# Prints the --moved option for the operator's command on the next host. That host cannot learn two kinds of new address
-# from the cluster: the recovery host's, and those of client hosts. So each command passes them on. Client addresses are
-# passed on until they reach the recovery host.
+# Prints the --moved option for the command that the operator is to run on the next host. The cluster cannot tell that
+# host the new address of the recovery host or of a client host. So the option carries those addresses from host to
+# host. A client host's address is carried only as far as the recovery host.
 get_moved_option() {
   local next_host="$1"
   local host moves=''
@@ -1945,19 +1959,20 @@ print_summary() {
 # the Control Plane continues an update even after the script that sent it has stopped.
 report_dropped_nodes() {
   local dropped unfinished
-  dropped=$(sed -n 's/^Dropped: \(.\)/\1/p' /dev/fd/8 | sort -u | sort -V | abridge_lines)
-  unfinished=$(sed -nE 's/^Dropp(ing|ed): (.)/\2/p' /dev/fd/8 | sort -V | uniq -u | abridge_lines)
+  dropped=$(sed -n 's/^Dropped: \(.\)/\1/p' /dev/fd/8 | sort -u | sort -V | join_and_shorten_lines)
+  unfinished=$(sed -nE 's/^Dropp(ing|ed): (.)/\2/p' /dev/fd/8 | sort -V | uniq -u | join_and_shorten_lines)
   if [[ -n "${dropped}" ]]; then info "Dropped: ${dropped}"; fi
   if [[ -n "${unfinished}" ]]; then info "Possibly dropped, by an unfinished update: ${unfinished}"; fi
 }
 
 # Joins the lines on stdin into one list, and shortens that list if it is long.
-abridge_lines() {
+join_and_shorten_lines() {
   local -a lines
   mapfile -t lines
   print_shortened_list "${lines[@]}"
 }
 
+# Lists the new database nodes that still reject clients.
 report_closed_nodes() {
   local file nodes
   for file in "${DATA_DIR_OF["${HOST}"]}"/plan-recovery/closed/*; do
@@ -1996,6 +2011,7 @@ suggest_fix_for_repeated_failure() {
   info "If this step keeps failing: ${remedy}"
 }
 
+# Ends the run by telling the operator that no recovery is needed: the stopped servers only have to be started.
 finish_with_quorum_intact() {
   info "A recovery is needed only if a disk is lost or damaged. In that case, run bash recover.sh on ${RECOVERY_HOST}, and answer replace, retire or reattach"
   info 'If a recovery is unfinished, run bash recover.sh again once every server is up'
@@ -2022,7 +2038,7 @@ report_old_cluster() {
   record_event split-brain hosts="${OLD_CLUSTER_HOSTS}"
 }
 
-finish_interrupted() {
+finish_after_interrupt() {
   local status="$1"
   trap - INT TERM # a second signal exits at once, without the rest of the summary
   trap - ERR
@@ -2047,12 +2063,12 @@ finish() {
   fi
   if [[ -n "${OPTIONS['--save-plan']:-}" && "${IS_PLAN_SHOWN}" == 'no' ]] && ((status == 0 || status == 3)); then
     status=78
-    info "No plan was saved, because phase 1 is not the next step on ${HOST}"
+    info "No restore plan was saved, because phase 1 is not the next step on ${HOST}"
   fi
   left=$(printf '%s\n' "${LEFT[@]}")
   if [[ "${state}" == 'stopped' ]] && has_moved "${RECOVERY_HOST}"; then
     moved=$(get_moved_option '')
-    info "On any other host, add:${moved}"
+    info "When you run recover.sh on any other host, add:${moved}"
   fi
   print_summary
   if [[ -n "${left}" ]] && ! is_status_only; then info "Left to do: ${left//$'\n'/; }"; fi
@@ -2071,6 +2087,7 @@ finish() {
 
 # ---- status: these functions print what is done and what is left. The next step still comes from `decide`.
 
+# Prints the "Done so far" and "Unfinished" lines of --status.
 report_progress() {
   local finished left
   if ! is_cluster_up && [[ "${HOST}" != "${RECOVERY_HOST}" ]]; then return; fi
@@ -2100,6 +2117,7 @@ list_finished_phases() {
   done
 }
 
+# Prints what the recovery has achieved so far, one phrase per line, for --status.
 list_finished_tasks() {
   local host
   echo "etcd has quorum with ${JOINED_HOSTS//[,$'\n']/, }"
@@ -2109,6 +2127,7 @@ list_finished_tasks() {
   if is_cluster_verified "${INCIDENT}"; then echo 'the cluster is verified'; fi
 }
 
+# Prints what the recovery still has to do, one phrase per line, for --status.
 list_unfinished_tasks() {
   local host row when awaited scope undecided saved
   saved=$(get_saved_host_decisions)
@@ -2116,7 +2135,7 @@ list_unfinished_tasks() {
   for host in ${REGISTERED_HOSTS}; do
     row=$(find_script_row "${host}" remove)
     read -r _ _ _ _ when _ <<<"${row}"
-    if is_destroyed "${host}" && is_listed "${host}=${LOST_HOST_ACTION_OF["${host}"]}" "${saved}"; then
+    if is_lost_for_good "${host}" && is_listed "${host}=${LOST_HOST_ACTION_OF["${host}"]}" "${saved}"; then
       echo "removing ${host}, which must stay off (confirmed: ${LOST_HOST_ACTION_OF["${host}"]})"
     elif is_host_to_be_removed "${host}" "${when}" && is_script_pending remove "${host}"; then
       echo "removing ${host}"
@@ -2164,8 +2183,8 @@ dry_run_script_quietly() {
   return "${status}"
 }
 
-# Succeeds if the script is already known to have work to do, so that --status need not wait for the script's preflight
-# checks. With --json the dry run is never skipped, because automation relies on those checks.
+# Succeeds if --status can skip a script's slow dry run, because the script is already known to have work to do. With
+# --json the dry run is never skipped, because automation relies on its preflight checks.
 can_skip_dry_run() {
   local role="$1"
   local subject
@@ -2202,7 +2221,7 @@ initialize_from_bundle() {
   find_sudo_process
   require_no_busybox
   cd -- "${SELF%/*}/"
-  if [[ -f SHA256SUMS ]] && ! has_listed_checksums . --ignore-missing SHA256SUMS; then
+  if [[ -f SHA256SUMS ]] && ! has_matching_checksums . --ignore-missing SHA256SUMS; then
     changed=$(list_changed_files) || true
     die 78 "files in this bundle have been changed or are incomplete: ${changed}" 'copy the reviewed bundle again'
   fi
@@ -2240,8 +2259,8 @@ load_bundle_contents() {
   done
 }
 
-# Succeeds if this copy of the bundle leaves out a host on purpose, as the per-host archives of `plan pack` do. Such a
-# copy has no script for that host, but has scripts for another host. Any other missing script means an incomplete copy.
+# Succeeds if this copy of the bundle leaves out a host's scripts on purpose, as the per-host archives of `plan pack`
+# do. The omission counts as deliberate if all of that host's scripts are missing, while another host has some.
 is_host_omitted_from_bundle() {
   local host="$1"
   ((${#INCLUDED_HOSTS[@]} > 0)) && [[ -z "${INCLUDED_HOSTS["${host}"]:-}" ]]
@@ -2280,14 +2299,14 @@ list_missing_files() {
 # State in plan-recovery/, on disk or in etcd: addresses
 
 # == new-addresses.sh
-# A host has "moved" if its IP address differs from the inventory's. Each script begins by writing the new address into
-# its variables, so that other functions need not handle moves.
+# A host has "moved" if its IP address differs from the inventory's. Each script first writes the new addresses into its
+# variables, so that other functions need not handle moves.
 #
 # A script learns of moves from --address and --moved, from the API's list of hosts, and from plan-recovery/addresses.
-# Each script saves the moves that it knows of in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
+# Each script saves the known moves in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
 
-# Updates the address variables of hosts whose IP address has changed. The changes saved in plan-recovery/addresses
-# apply first, then --moved and --address. The arguments are the data directories in which to look for that file.
+# Updates the address variables of hosts whose IP address has changed. Reads the file plan-recovery/addresses, and then
+# the options --moved and --address, which override it. The arguments are the data directories that may have that file.
 load_new_addresses() {
   local directory host former address move
   local moves="${OPTIONS[--moved]:-}"
@@ -2295,7 +2314,7 @@ load_new_addresses() {
   for directory in "$@"; do
     if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
     while read -r host former address; do
-      # Skip a saved change if the inventory no longer has the former address: this bundle was compiled after the move.
+      # Skip a saved move if the inventory lacks the former address, because the bundle was then compiled after it.
       if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then set_host_address "${host}" "${address}"; fi
     done <"${directory}/plan-recovery/addresses"
     break
@@ -2383,8 +2402,8 @@ has_moved() {
   [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
 }
 
-# Succeeds if this host's certificates and configuration may contain an old IP address: the host has moved, or --address
-# was given. --address counts even if it matches the inventory, which may be newer than those files.
+# Succeeds if this host has moved, or --address was given. Its certificates and configuration may then have an old IP
+# address. --address counts even if it matches the inventory, because the inventory may be newer than those files.
 has_own_address_changed() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
 
 # Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host whose IP address differs from the one in the inventory.
@@ -2442,7 +2461,7 @@ get_hosts_by_machine_id() {
 # Prints the hosts whose address belongs to this machine. Looks up names in parallel, in case DNS is down too.
 get_hosts_by_address() {
   local own
-  # 127.0.1.1 counts as an own address, because Debian resolves a machine's own name to it.
+  # 127.0.1.1 counts as an address of this machine, because Debian resolves the machine's name to it.
   own=$(
     list_nat_addresses
     ip -o address | awk '{ sub("/.*", "", $4); print $4 } END { print "127.0.1.1" }'
@@ -2512,7 +2531,7 @@ is_own_address() {
   return 1
 }
 
-# Prints how to declare that an address reaches this machine through NAT.
+# Prints advice for an operator whose machine is behind NAT: add its address to /etc/plan-nat-addresses.
 print_nat_advice() {
   local address="$1"
   echo "If a router translates ${address} to this machine (NAT): echo ${address} | tee -a /etc/plan-nat-addresses"
@@ -2521,11 +2540,12 @@ print_nat_advice() {
 # ==== 4. Service ======================================================================================================
 
 # == hosts.sh
-# Chooses the hosts that are not known at compile time: this host, the recovery host, and the host that a script acts
-# on. (A script in a host's own folder has that host's values compiled in.) These functions only choose from the
-# inventory. The preflight checks then verify the choice.
+# Decides at run time which host this machine is, which host is the recovery host, and which host a script acts on. (A
+# script in a host's own folder has that host's values compiled in.) These functions only pick hosts from the inventory.
+# The preflight checks then verify the choice.
 
-# Sets RECOVERY_HOST. In order of precedence: --recovery-host, the inventory's only recovery host, the argument.
+# Sets RECOVERY_HOST from the option --recovery-host. Without that option, uses the inventory's recovery host if there
+# is only one, and otherwise the argument.
 select_recovery_host() {
   local host="${1:-}"
   if ((${#RECOVERY_HOSTS[@]} == 1)); then host="${RECOVERY_HOSTS[0]}"; fi
@@ -2543,7 +2563,7 @@ require_possible_recovery_host() {
   if ! is_one_of "${host}" "${SERVERS[@]}"; then
     die 64 "${host} is not a server" "choose from: ${RECOVERY_HOSTS[*]}"
   elif ! is_one_of "${host}" "${RECOVERY_HOSTS[@]}"; then
-    die 64 "this bundle recovers on ${RECOVERY_HOSTS[*]}" "recover on ${host} ${OTHER_BUNDLE_ADVICE}, or else on ${RECOVERY_HOSTS[*]}"
+    die 64 "this bundle can recover only on ${RECOVERY_HOSTS[*]}" "recover on ${host} ${OTHER_BUNDLE_ADVICE}, or else on ${RECOVERY_HOSTS[*]}"
   fi
 }
 
@@ -2636,8 +2656,8 @@ list_unreachable_hosts() {
 }
 
 # Asks whether each unreachable host will return, be replaced, or be retired (removed without a replacement). Skips
-# hosts that the inventory already declares destroyed. The exception is a voting member of a cluster that has quorum,
-# because the inventory's declaration applies only to a loss of quorum.
+# hosts that the inventory declares destroyed. That declaration applies only to a loss of quorum, so while there is
+# quorum, a voting member is never skipped.
 ask_about_lost_hosts() {
   local silent="$1" reattachable="$2" voters="${3:-}"
   local host decision earlier groups group hosts answers answer
@@ -2682,8 +2702,8 @@ ask_about_lost_host() {
   echo "${host}=${decision}"
 }
 
-# Asks whether a network partition can be ruled out. An earlier `no` is not remembered, because someone may have started
-# the other servers since then.
+# Asks whether a network partition can be ruled out. Every run asks again, because someone may have started the other
+# servers since the last answer.
 ask_about_partition() {
   local typed flag='--hold-promotions'
   info "Could the other servers have kept running after ${HOST} lost contact with them?"
@@ -2706,18 +2726,21 @@ ask_about_partition() {
 # == restore-plan.sh
 # The restore plan lists everything that phases 1 to 4 will do. check.sh writes it, and phase 1 stores it in RUN_DIR.
 
-# Exits unless --save-plan can write its file without destroying anything but an earlier restore plan.
+# Exits unless the file named by --save-plan can be written. An existing file must be empty or an earlier restore plan.
 require_writable_plan_file() {
   local file="${OPTIONS['--save-plan']:-}"
   if [[ -z "${file}" ]]; then
     return 0
   elif [[ ! -e "${file}" ]]; then
-    if [[ ! -d "${file%/*}/" || ! -w "${file%/*}/" ]]; then die 64 "cannot create ${file}" 'name a file in a writable directory'; fi
+    if [[ ! -d "${file%/*}/" || ! -w "${file%/*}/" ]]; then
+      die 64 "cannot create ${file}" 'give --save-plan a file in a writable directory'
+    fi
   elif [[ ! -f "${file}" ]] || { [[ -s "${file}" ]] && ! has_match -m 1 -E '"format": ?"restore-plan/1"' -- "${file}"; }; then
-    die 64 "${file} exists, and is not a restore plan" 'name another file'
+    die 64 "${file} exists, and is not a restore plan" 'give --save-plan another file name'
   fi
 }
 
+# Copies a restore plan to the file that --save-plan names.
 save_restore_plan() {
   local plan="$1"
   cat -- "${plan}" >"${OPTIONS['--save-plan']}"
@@ -2730,8 +2753,8 @@ get_restore_plan_field() {
   jq -Rsrc "fromjson? | objects | ${filter} | values" "${RUN_DIR}/restore-plan.json"
 }
 
-# Succeeds if the restored etcd data cannot have missed a failover, and so names the current primaries. Earlier releases
-# had no restore plan, and recorded that fact in the marker file `current`.
+# Succeeds if the restored etcd data cannot have missed a failover, and so names the current primaries. The answer comes
+# from the restore plan. Earlier releases had no restore plan, so their marker file `current` is read too.
 is_restored_data_current() {
   local rule
   rule=$(get_restore_plan_field .promotion.rule) || abort
@@ -2742,8 +2765,8 @@ is_restored_data_current() {
 
 # == credentials.sh
 
-# Prints an error message that names the empty or truncated credential files in a data directory, or nothing. The
-# Control Plane does not fsync these files, so a power cut soon after a join can damage them.
+# Prints an error message if any credential file in a data directory is empty or truncated. The Control Plane does not
+# fsync these files, so a power cut soon after the host has joined can damage them.
 describe_damaged_credentials() {
   local directory="$1"
   local damaged
@@ -2752,8 +2775,8 @@ describe_damaged_credentials() {
   echo "the credentials in ${directory} are empty or incomplete (${damaged}), so the Control Plane cannot start here. A power cut soon after a join can cause this"
 }
 
-# Exits if ca.crt is the only damaged credential file. The fix is simple then, because any other host has the same file.
-require_ca_certificate() {
+# Exits if ca.crt is the only damaged credential file. That case has a simple fix: copy the file from any other host.
+require_intact_ca_certificate() {
   local directory="$1"
   local damaged
   damaged=$(list_damaged_credential_files "${directory}")
@@ -2763,6 +2786,7 @@ require_ca_certificate() {
   fi
 }
 
+# Prints the names of the empty or truncated credential files in a data directory, separated by commas.
 list_damaged_credential_files() {
   local directory="$1"
   local file damaged=''
@@ -2805,15 +2829,15 @@ load_credentials() {
 
 # == members.sh
 
-# Calls one of etcd's HTTP endpoints. They work without quorum, because they need only a client certificate. etcdctl
-# would need a login, which etcd cannot accept without quorum.
+# Calls one of etcd's HTTP endpoints. These work without quorum, because they need only a client certificate. etcdctl
+# does not, because it must log in, and a login needs quorum.
 etcd_http_request() {
   local seconds="$1"
   http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
 }
 
 # Asks the etcd member at a client URL whether it has a leader. Prints yes, no, or silent if there is no usable answer.
-probe_leader() {
+probe_etcd_has_leader() {
   local client_url="$1"
   local health
   health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") \
@@ -2841,9 +2865,9 @@ get_revision_from_metrics() {
     | awk '$1 == "etcd_debugging_mvcc_current_revision" { printf "%.0f\n", $2; found = 1 } END { exit !found }'
 }
 
-# Prints an etcd member's revision, read from its peer port. This works even if the client port does not answer yet: a
-# member serves clients only after it has first had a leader.
-get_revision_from_peer() {
+# Prints an etcd member's revision, read from its peer port. This works even if the member has had no leader since it
+# started. Its client port does not answer in that state.
+get_revision_from_peer_port() {
   local peer_url="$1"
   etcd_http_request "${DEADLINE_ETCD}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
     | jq -ne 'input.header.revision | numbers' 2>/dev/null
@@ -2879,14 +2903,14 @@ probe_server() {
 probe_server_at_urls() {
   local api_url="$1" client_url="$2" peer_url="$3"
   local has_leader api_state='silent' voters revision
-  has_leader=$(probe_leader "${client_url}") || return
+  has_leader=$(probe_etcd_has_leader "${client_url}") || return
   if [[ "${has_leader}" == 'silent' ]]; then api_state=$(probe_api "${api_url}" 2) || return; fi
 
   if [[ "${has_leader}" == 'yes' || "${api_state}" == 'serving' ]]; then
     echo serving
   elif voters=$(get_known_voters "${peer_url}"); then
     if [[ "${has_leader}" == 'silent' ]] || ! revision=$(get_revision_from_metrics "${client_url}"); then
-      revision=$(retry_once get_revision_from_peer "${peer_url}") || revision='unknown'
+      revision=$(retry_once get_revision_from_peer_port "${peer_url}") || revision='unknown'
     fi
     echo "running ${revision} ${voters} ${has_leader}"
   else
@@ -2922,7 +2946,7 @@ api_query() {
   local body result status=0
   body=$(api_get "${path}") || return
   result=$(jq "${jq_arguments[@]}" <<<"${body}" 2>&1) || status=$?
-  if ! has_expected_outcome '^[25] .*(jq: error \(at|parse error)|^1 .*(null|false)$|^4 $' "${status}" "${result}"; then
+  if ! has_valid_answer '^[25] .*(jq: error \(at|parse error)|^1 .*(null|false)$|^4 $' "${status}" "${result}"; then
     if ((status > 128)); then return "${status}"; fi
     printf '%s\n' "${result}" >&2
     return 1
@@ -2987,7 +3011,7 @@ has_joined() {
 # == swarm/placement.sh
 
 # Prints the state of the Swarm node that a service runs on, such as ready or down.
-probe_service_node() {
+probe_service_node_state() {
   local service="$1"
   local node task
   node=$(docker_once service inspect "${service}" | jq -r '[.[0].Spec.TaskTemplate.Placement.Constraints[]?
@@ -2996,25 +3020,25 @@ probe_service_node() {
     task=$(docker_once service ps -q "${service}" | sed -n 1p) || return
     node=$(docker_once inspect "${task}" | jq -r '.[0].NodeID // empty') || return
   fi
-  probe_node "${node}"
+  probe_swarm_node_state "${node}"
 } 2>/dev/null
 
 # Prints the state of a Swarm node, such as ready or down.
-probe_node() {
+probe_swarm_node_state() {
   local node="$1"
   docker_once node inspect --format '{{.Status.State}}' "${node:-none}" | grep .
 } 2>/dev/null
 
 # Looks for a ready Swarm node at one of a host's addresses, and prints `ready as NODE_ID`. If there is none, prints the
 # state of the node on which the host's service is placed.
-probe_client_node() {
+probe_client_swarm_node() {
   local host="$1"
   local address ip_addresses node
   ip_addresses=$(for address in ${ADDRESSES_OF["${host}"]}; do get_ip_addresses "${address}" || return; done) || return
-  node=$(probe_nodes | jq -nr --arg addresses "${ip_addresses}" 'input
+  node=$(probe_swarm_nodes | jq -nr --arg addresses "${ip_addresses}" 'input
     | map(select(.Status | .State == "ready" and (.Addr | IN($addresses | splits("\n")))))
     | max_by(.CreatedAt).ID | strings') || return
-  if [[ -n "${node}" ]]; then echo "ready as ${node}"; else probe_service_node "${SERVICE_OF["${host}"]}"; fi
+  if [[ -n "${node}" ]]; then echo "ready as ${node}"; else probe_service_node_state "${SERVICE_OF["${host}"]}"; fi
 }
 
 # Succeeds if a host's replacement machine has joined the Swarm, but the host's service is still pinned to the old node.
@@ -3023,16 +3047,16 @@ has_replacement_swarm_node() {
   local pinned state
   pinned=$(with_timeout 3 'docker' service inspect "${SERVICE_OF["${host}"]}" 2>/dev/null | jq -r '
     .[0].Spec.TaskTemplate.Placement.Constraints[]? | capture("^ *node.id *== *(?<id>[^ ]+)").id') || return 1 # not a manager
-  state=$(probe_client_node "${host}") || return 1 # no node is at its address, and the old one is gone
+  state=$(probe_client_swarm_node "${host}") || return 1 # the host has neither a new nor an old Swarm node
   [[ -n "${pinned}" && "${state}" == 'ready as '* && "${state##* }" != "${pinned}" ]]
 }
 
-# Prints evidence that a host's original machine is up: a phrase saying that its Swarm node is ready. Fails if the node
-# is not ready.
+# Prints a phrase for an error message if a host's old Swarm node is ready, which shows that its original machine is up.
+# Fails if the node is not ready.
 describe_if_swarm_node_ready() {
   local host="$1"
   local state
-  state=$(probe_service_node "${SERVICE_OF["${host}"]:-none}") || return # needs a Swarm manager with quorum
+  state=$(probe_service_node_state "${SERVICE_OF["${host}"]:-none}") || return # needs a Swarm manager with quorum
   [[ "${state}" == 'ready' ]] && echo 'its old node is ready in the Swarm'
 }
 
@@ -3047,14 +3071,14 @@ get_docker_info() {
   jq -r "${filter} // empty" <<<"${DOCKER_INFO}"
 }
 
-# Prints a service's replica count. It does not wait for the Swarm to find a leader.
+# Prints a Swarm service's replica count. Gives up after 3 s, rather than wait for the Swarm to find a leader.
 probe_replicas() {
   local service="$1"
   with_timeout 3 'docker' service inspect "${service}" | jq -ne 'input[0].Spec.Mode.Replicated.Replicas | numbers'
 } 2>/dev/null
 
-# Prints all Swarm nodes as a JSON array. Unlike get_nodes, this does not retry while the Swarm has no leader.
-probe_nodes() {
+# Prints all Swarm nodes as a JSON array. Unlike get_swarm_nodes, this does not retry while the Swarm has no leader.
+probe_swarm_nodes() {
   local listing
   local -a ids
   listing=$(docker_once node ls --quiet) || return
@@ -3068,7 +3092,7 @@ probe_swarm_leader() {
   local leaderless='does not have a leader|no elected cluster leader|deadline ?exceeded|code = (unavailable|canceled)'
   local no_manager='not a swarm manager|swarm is encrypted|certificates have expired'
   error=$(docker_once node ls --quiet 2>&1 >/dev/null) || status=$?
-  if ! has_expected_outcome "^124 |^1 .*(${leaderless}|${no_manager})" "${status}" "${error}"; then
+  if ! has_valid_answer "^124 |^1 .*(${leaderless}|${no_manager})" "${status}" "${error}"; then
     printf '%s\n' "${error}" >&2
     return "${status}"
   fi
@@ -3086,10 +3110,10 @@ probe_swarm_leader() {
 
 die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
 
-# Prints these scripts' own etcd keys, Patroni's keys and the Control Plane's instances as one JSON object, or exits.
-# All are read at the same etcd revision. Any arguments are further key prefixes to read. See jq_decode_records.
-# The first attempt uses KEY_ROOT, the prefix of the Control Plane's keys, or else no prefix, which is the usual case.
-# Looking the prefix up takes another etcd login, so that is done only if the first attempt fails.
+# Prints one JSON object with this bundle's etcd keys, Patroni's keys and the Control Plane's instances, or exits. All
+# are read at the same etcd revision. Any arguments are further key prefixes to read. See jq_decode_records. Looking up
+# the Control Plane's key prefix takes another etcd login. So the first attempt assumes KEY_ROOT, which is usually
+# empty, and the prefix is looked up only if that attempt fails.
 # shellcheck disable=SC2120  # most callers need no further prefix
 read_etcd_database_state() {
   local records root
@@ -3122,7 +3146,7 @@ read_etcd_state_under_key_root() {
 etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
 
 # Runs etcdctl with a timeout in seconds. On failure, saves etcdctl's arguments and the calling line numbers in a file.
-# report_failed_read uses that file to name the failed request.
+# exit_after_failed_query uses that file to name the failed request.
 etcdctl_within() {
   local seconds="$1"
   local limit status=0
@@ -3203,16 +3227,17 @@ jq_decode_records() {
 #   5   whether the re-add script has to restore anything that a removed host had: yes, maybe or no
 #   6   the ID of the latest recovery
 #   7   the value of the key plan-recovery/incident, which says how far that recovery has come
-#   8   HOST=STATE for each server, where STATE says whether it has its backup timers: see save_set_up_state
+#   8   HOST=STATE for each server, where STATE says whether it has its backup timers: see save_timer_state
 jq_summarize_records() {
   jq '
-    def has_registered: any(.[]; IN($registered / "\n" | .[]));
-    def has_work: .copied[0] or .closed[0] or .first_backups[0] or (.hosts | keys | has_registered)
-      or (.voters and ($servers / " " - .voters | has_registered));
+    def includes_registered_host: any(.[]; IN($registered / "\n" | .[]));
+    # Whether anything that a removed host had is still waiting to be re-added.
+    def has_work: .copied[0] or .closed[0] or .first_backups[0] or (.hosts | keys | includes_registered_host)
+      or (.voters and ($servers / " " - .voters | includes_registered_host));
 
     [([.quarantine[].host] - $servers / " " | unique), (.retired, .restore, .holds | keys),
-      # Whether the re-add script has work. A deleted database counts as "maybe", because its spec is kept in etcd in
-      # case the operator wants to restore the database later.
+      # Whether anything of a removed host is left to re-add. A deleted database counts as "maybe", because its
+      # spec is kept in etcd in case the operator wants to restore the database later.
       [if any(.removed[]; has_work) or .restore != {} then "yes" elif any(.removed[]; .deleted) then "maybe" else "no" end],
       [.recovery], [.incident], [.["set-up"] | to_entries[] | "\(.key)=\(.value)"]]
     | map(join(" ")) | join(";")' "$@"
@@ -3231,17 +3256,17 @@ has_marker_file() {
 }
 
 # Succeeds if this bundle may continue the recovery with the given ID. The recovery must have begun on RECOVERY_HOST,
-# with this bundle or with a bundle that differs only in its timeouts. Such bundles have different IDs (PLAN), but share
-# the digest PLAN_FAMILY, which is part of each new recovery ID.
+# with this bundle or with a bundle that differs only in its timeouts. Changing a timeout changes a bundle's ID (PLAN),
+# but not its digest PLAN_FAMILY. So each new recovery ID includes that digest.
 is_recovery_of_this_bundle() {
   local recovery_id="$1"
   [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ ]] \
     || [[ "${recovery_id}" =~ ^"${CLUSTER}-${RECOVERY_HOST}"-[0-9a-f]+-[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
 }
 
-# Lets a bundle that was recompiled with other timeouts continue a recovery in progress. Recovery directories are named
-# after PLAN, the bundle's ID. So this sets PLAN to the ID of the bundle that began the recovery.
-use_plan_id_of_current_recovery() {
+# Sets PLAN, the bundle's ID, to the ID of the bundle that began the current recovery. Recovery directories are named
+# after PLAN. So a bundle that was recompiled with other timeouts needs the earlier ID to continue that recovery.
+use_bundle_id_of_current_recovery() {
   local directory
   directory=$(get_current_recovery_dir plan-recovery)
   if [[ "${directory}" =~ -[0-9]+$ ]] && is_recovery_of_this_bundle "$(<"${directory}/id")"; then
@@ -3253,7 +3278,7 @@ use_plan_id_of_current_recovery() {
 # Sets RUN_DIR to this bundle's highest-numbered recovery directory, plan-recovery/PLAN-N. If none exists, N is 1.
 select_latest_recovery_dir() {
   local directory latest=1
-  use_plan_id_of_current_recovery
+  use_bundle_id_of_current_recovery
   for directory in "plan-recovery/${PLAN}"-*; do
     if [[ "${directory#"plan-recovery/${PLAN}-"}" =~ ^[1-9][0-9]*$ ]] && ((BASH_REMATCH[0] > latest)); then
       latest="${BASH_REMATCH[0]}"
@@ -3265,7 +3290,7 @@ select_latest_recovery_dir() {
 # Sets RUN_DIR to the directory of the latest recovery on this host, provided that this bundle began it. Otherwise uses
 # this bundle's highest-numbered recovery directory.
 select_current_recovery_dir() {
-  use_plan_id_of_current_recovery
+  use_bundle_id_of_current_recovery
   RUN_DIR=$(get_current_recovery_dir plan-recovery)
   if [[ "${RUN_DIR}" != "plan-recovery/${PLAN}"-* ]]; then select_latest_recovery_dir; fi
 }
@@ -3294,8 +3319,8 @@ has_backup_timer() { [[ -e "/etc/systemd/system/plan-${CLUSTER}-${HOST}-snapshot
 
 # Succeeds if this server should have backup and monitoring timers, but still lacks them. The argument `state` is the
 # value of its etcd key plan-recovery/set-up/HOST. The timers can be missing even if the key says `installed`. That
-# happens when the recovery host is a new machine, because only removing a host changes its key to `pending`.
-is_set_up_due() {
+# happens if the recovery host is a new machine: it was never removed, so its key never became `pending`.
+is_missing_timers() {
   local state="$1"
   [[ "${state}" == 'pending' ]] || { [[ "${state}" == 'installed' ]] && ! has_backup_timer; }
 }
@@ -3308,7 +3333,7 @@ is_set_up_due() {
 # After a reboot, a server of a restored cluster takes a while to serve again. These functions wait for it, so that a
 # slow start is not mistaken for another loss of quorum.
 
-# Waits while this server's Control Plane is starting after a recovery. Succeeds if the Control Plane then serves.
+# Waits while this server's Control Plane is starting after a recovery. Succeeds if its API comes up.
 wait_for_local_control_plane() {
   local directory state damage
   if ! is_one_of "${HOST}" "${SERVERS[@]}" || [[ -n "${OPTIONS[--from]:-}" ]]; then return 1; fi
@@ -3324,10 +3349,11 @@ wait_for_local_control_plane() {
   [[ "${LAST_STATE}" == 'serving' ]]
 }
 
-# Prints `serving`, `starting` or `down`. `down` means that waiting is useless, as when too few voting members run.
+# Prints the state of this server's Control Plane: `serving`, `starting` or `down`. `down` means that waiting is
+# useless, for example because too few voting members are running.
 probe_local_control_plane_start() {
   local has_leader api_state='silent' voters
-  has_leader=$(probe_leader "${CLIENT_URL_OF["${HOST}"]}") || return
+  has_leader=$(probe_etcd_has_leader "${CLIENT_URL_OF["${HOST}"]}") || return
   if [[ "${has_leader}" != 'no' ]]; then api_state=$(probe_api "${API_URL_OF["${HOST}"]}" 2) || return; fi
   if [[ "${api_state}" == 'serving' ]]; then
     echo serving
@@ -3338,7 +3364,7 @@ probe_local_control_plane_start() {
   elif voters=$(get_known_voters "${PEER_URL_OF["${HOST}"]}"); then
     probe_quorum_of_running_voters "${voters}"
   else
-    probe_service_start "${SERVICE_OF["${HOST}"]}"
+    probe_service_starting_or_down "${SERVICE_OF["${HOST}"]}"
   fi
 }
 
@@ -3355,11 +3381,11 @@ probe_quorum_of_running_voters() {
 # ==== 5. State ========================================================================================================
 
 # == progress.sh
-# Works out how far a recovery has come on this host, from the marker files in its directory. Several files can each
-# prove that a stage was reached, so deleting one by accident does not repeat the stage. The file names of earlier
-# releases are recognized too.
+# Works out how far a recovery has come on this host, from the marker files in the recovery's directory. Any one of
+# several files proves that a stage was reached. So a stage is not repeated if someone deletes a file by accident. The
+# file names of earlier releases are recognized too.
 
-# Succeeds if any of the given jobs (kinds of script, such as `verify`) has finished in a recovery's directory.
+# Succeeds if a recovery's directory shows that any of the given jobs has finished. A job is a script, such as `verify`.
 has_finished_job() {
   local directory="$1" job
   for job in "${@:2}"; do
@@ -3425,20 +3451,20 @@ get_recovery_stage() {
   fi
 }
 
-# Succeeds if phase 4 has allowed the Control Plane to start on this host, by creating the start guard's directory,
-# joined/RECOVERY_ID. Rejoining hosts create that directory too. So this also requires the file `source`, which only the
-# recovery host has.
+# Succeeds if phase 4 has allowed the Control Plane to start on this host. Phase 4 does so by creating the directory
+# joined/RECOVERY_ID for the start guard. Hosts that rejoin create that directory too. So this function also looks for
+# the marker file `source`, which only the recovery host has.
 has_allowed_restored_etcd_start() {
   local directory="$1"
   [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
 }
 
-# Prints the directory of the latest recovery under plan-recovery/, or nothing. Any bundle may have begun that recovery.
-# "Latest" goes by modification time, because recovery numbers restart at 1 on a rebuilt recovery host.
+# Prints the directory of the latest recovery under plan-recovery/, whichever bundle began it, or nothing. Recoveries
+# are compared by modification time, because their numbers restart at 1 on a rebuilt recovery host.
 get_current_recovery_dir() {
   local parent="$1"
   local directory current=''
-  for directory in "${parent}"/*-[0-9]*; do # the pattern skips snapshots/, which may be a hung mount
+  for directory in "${parent}"/*-[0-9]*; do # avoids snapshots/, which may be a network mount that hangs
     if [[ ! -e "${directory}/id" || -e "${directory}/superseded" ]]; then continue; fi
     if [[ -z "${current}" || "${directory}/id" -nt "${current}/id" ]]; then current="${directory}"; fi
   done
@@ -3460,8 +3486,8 @@ is_recovery_abandoned() { is_recovery_in_state rolling-back rolled-back supersed
 # == swarm/starting.sh
 
 # Prints `starting` if Swarm is running a service or is about to, and otherwise `down`. Without a leader, Swarm starts
-# nothing. But Docker may still find its leader in its first 45 s, so that period also counts as `starting`.
-probe_service_start() {
+# nothing. But a Docker that started less than 45 s ago may still find its leader, so that also counts as `starting`.
+probe_service_starting_or_down() {
   local service="$1"
   local containers replicas docker_start now state='down'
   containers=$(docker_once ps --quiet --filter "label=com.docker.swarm.service.name=${service}") || containers=''
@@ -3481,7 +3507,7 @@ probe_service_start() {
 require_swarm_node_up() {
   local service="$1"
   local state
-  state=$(probe_service_node "${service}") || state='' # without a leader, the Swarm cannot say
+  state=$(probe_service_node_state "${service}") || state='' # without a leader, the Swarm cannot say
   if [[ "${state}" == 'down' ]]; then
     die 75 "${service} cannot start, because the Swarm regards its node as down (docker node ls)" \
       'systemctl restart docker, wait a minute, then run this script again'
@@ -3497,14 +3523,14 @@ require_swarm_node_up() {
 # have to say so only once.
 # Rule: the map LOST_HOST_ACTION_OF has `replace` or `retire` for each permanently lost host.
 # - Every other host is expected to return.
-# - An option or an answer changes the decision only for the hosts that it names.
+# - A command-line option, or an answer at a prompt, changes the decision only for the hosts that it names.
 # - A decision is deleted when its host is back or has been removed, or when the recovery ends.
-# - A decision lets a promotion go on without that host, even with --yes. It never confirms the host's removal.
+# - Promotions do not wait for a permanently lost host, even with --yes. Its removal is still confirmed separately.
 # The map is saved in the etcd key plan-recovery/incident, or in RUN_DIR/fates while this host is still restoring etcd.
 
 # Loads the operator's decisions to replace or retire lost hosts into LOST_HOST_ACTION_OF. The argument is the value of
-# the etcd key plan-recovery/incident. An empty argument means "no decisions", so a caller must stop if it cannot read
-# that key.
+# the etcd key plan-recovery/incident. A caller that cannot read the key must stop, because an empty argument would be
+# taken as "no decisions".
 load_lost_host_decisions() {
   local record="$1"
   local entry entries=''
@@ -3544,8 +3570,8 @@ format_lost_host_decisions() {
   echo "${entries}"
 }
 
-# Records the hosts in --also and --retire as permanently lost, in LOST_HOST_ACTION_OF. --also says only that a host is
-# lost, so it does not overwrite an earlier decision to retire that host.
+# Adds the hosts named by the options --also and --retire to LOST_HOST_ACTION_OF, as permanently lost. A host in --also
+# is to be replaced, unless the operator has already decided to retire it.
 add_lost_hosts_from_options() {
   local host lost="${OPTIONS[--also]:-}" retired="${OPTIONS[--retire]:-}"
   for host in ${lost//,/ }; do LOST_HOST_ACTION_OF["${host}"]="${LOST_HOST_ACTION_OF["${host}"]:-replace}"; done
@@ -3577,14 +3603,14 @@ is_restoring_etcd() {
 
 # Prints `stopped` if another host's Control Plane is known to be stopped: its Swarm node is ready, and its service is
 # scaled to 0. Otherwise prints what was found, or `silent` if the service cannot be read.
-probe_remote_service() {
+probe_remote_control_plane() {
   local host="$1"
   local replicas node_state
   if ! replicas=$(probe_replicas "${SERVICE_OF["${host}"]}"); then
     echo silent
   elif [[ "${replicas}" != 0 ]]; then
     echo "its replica count is ${replicas}"
-  elif node_state=$(probe_service_node "${SERVICE_OF["${host}"]}") && [[ "${node_state}" == 'ready' ]]; then
+  elif node_state=$(probe_service_node_state "${SERVICE_OF["${host}"]}") && [[ "${node_state}" == 'ready' ]]; then
     echo stopped
   else
     echo "its node is ${node_state:-silent}"
@@ -3748,7 +3774,8 @@ save_recovery_status_to_etcd() {
   run etcdctl_timed put plan-recovery/incident "${record}"
 }
 
-# Succeeds if no host has been restored, removed or added since the last verification.
+# Succeeds if the cluster has been verified, and no restore or change of hosts has happened since. The argument is the
+# value of the etcd key plan-recovery/incident.
 is_cluster_verified() {
   local record="$1"
   has_same_items "${record%% repair:*}" "verified ${REGISTERED_HOSTS//$'\n'/ }"
@@ -3779,9 +3806,8 @@ has_too_few_managers() {
   ! is_manager_majority "${counts% *}" "${counts#* }"
 }
 
-# Succeeds if too few managers are reachable and the Swarm also has no leader. A closed port is not proof enough,
-# because a manager that is just starting has not opened its port yet. Forcing a new Swarm cluster by mistake would
-# restart containers for nothing.
+# Succeeds if too few managers are reachable and the Swarm also has no leader. Both are checked, because a manager that
+# is just starting looks unreachable. Forcing a new Swarm cluster by mistake would restart containers for nothing.
 needs_force_new_cluster() {
   local leader
   has_too_few_managers || return 1
@@ -3812,7 +3838,7 @@ is_manager_majority() {
 
 # == old-cluster.sh
 # The old cluster can run without this host: behind a network partition, or when its servers boot again. Patroni may
-# then promote a replica there, which this host's etcd data knows nothing about.
+# then promote a replica there, and this host's etcd data would not show that promotion.
 
 # Detects split brain, by probing the servers outside the restored cluster. The arguments are the restored cluster's
 # voting members and a connection timeout. Prints `HOST serving` for a server that has a leader, and so runs the old
@@ -3846,16 +3872,19 @@ select_servers_in_state() {
 # `HOST unknown` if it may have one.
 jq_find_old_cluster() {
   jq '
-    # The rule that decides whether quorum is lost, for phases 1 to 4 and triage.sh. Tests make watch.sh agree.
+    # The rule that decides whether quorum is lost, for phases 1 to 4 and triage.sh.
+    # watch.sh has its own version of the rule, and tests check that the two agree.
     # The input lists every server as {id, state, voters}. `state` is a result of probe_server, or `startable` for a
     # stopped member with intact data. `voters` is the list of voting members that the server reports, or null.
 
     def quorum_size: length / 2 | floor + 1;
+    # Returns the IDs of the servers that are in any of the given states.
     def ids_in(states): map(select(.state | IN(states)).id);
 
     # Returns each server'\''s list of voting members, because the servers can disagree. If no server reports a list,
     # returns the inventory'\''s servers as the only list.
     def reported_voter_lists: [.[].voters | values] as $lists | if $lists == [] then [map(.id)] else $lists end;
+    # Returns the voting members that are not in the inventory.
     def list_unknown_voters: (reported_voter_lists | add | unique) - map(.id) - ["(unstarted)"];
 
     # Counts the voting members that can run. Servers may report different member lists, and quorum is lost only
@@ -3887,8 +3916,8 @@ jq_find_old_cluster() {
 
     # Lists the servers outside $cluster that have their own leader (`serving`), or may have one (`unknown`). A
     # server is outside if its cluster ID differs, or if $cluster.members lacks its name. The ID alone is not
-    # enough, because etcd keeps it on --force-new-cluster. A server that answers only on its peer port may be
-    # just slow. So it counts as `unknown` if most of its voting members are up.
+    # enough, because etcd keeps it on --force-new-cluster. A server that answers only on its peer port may have a
+    # leader and just be slow. So it counts as `unknown` if a majority of its voting members is up.
     def find_other_cluster($cluster):
       map(select((.clusterId and $cluster.clusterId and .clusterId != $cluster.clusterId)
         or ($cluster.members and (.id | IN($cluster.members[]) | not))))
@@ -3925,7 +3954,7 @@ list_voting_members() {
 # Ends a promotion hold by making the most advanced instance the primary.
 #
 # Problem: the restored etcd cannot tell which instance of a held node has the newest commits.
-# Rule: the instances are queried, and the one with the latest commits of all the others is promoted. If an instance
+# Rule: the scripts query the instances, and promote one that has every other instance's latest commits. If an instance
 # cannot be queried, the node stays held. The operator can choose to go on without that instance. The scripts also go on
 # if its host is fenced and a surviving instance had caught up.
 # Reason: Patroni rewinds every other instance to follow the new primary, which discards any commits that only those
@@ -3957,8 +3986,9 @@ list_promotion_hold_files() {
 
 # == list-promotion-work.jq
 
-# Lists the work that the promote script can do now. Reads the result of read_etcd_database_state. Prints the held
-# nodes, the quarantined instances on $host, and each node with an unfinished promotion where one of these is true:
+# Lists the work that the promote script can do now. Reads the result of read_etcd_database_state. Prints the
+# held nodes, and the quarantined instances on $host. Also prints a node with an unfinished promotion in two
+# cases:
 #   - the new primary still has to be prepared for writes
 #   - a subscriber still has to be compared with the new primary, and now has a primary itself or has been removed
 jq_list_promotion_work() {
@@ -3982,7 +4012,7 @@ jq_list_promotion_work() {
 # the etcd key plan-recovery/cleared/HOST. Removing the host's instances again deletes that key.
 # Reason: a node that started on old data would lack every change made since it was dropped.
 
-# Prints the work that is left in setting aside the data of this host's dropped instances, or nothing:
+# Prints nothing once this host has set aside the data of its dropped instances. Until then, prints:
 #   - on the recovery host, the directories to move
 #   - on any other host, the databases that are waiting for this host to confirm the move in etcd
 # The recovery host need not confirm anything, because the script that re-adds instances runs there and sees the disk.
@@ -4043,8 +4073,9 @@ die_database_unreadable() {
 
 # == list-dropped-directories.jq
 
-# Selects the directories of database $id's dropped instances from $directories. Reads the database's stored spec. An
-# instance is dropped if the spec no longer places its node on $host. Each directory is named DATABASE-NODE-HASH.
+# Prints each directory in $directories that belongs to a dropped instance of database $id. Reads the database's
+# stored spec. An instance is dropped if the spec no longer places its node on $host. Each directory is named
+# DATABASE-NODE-HASH.
 jq_list_dropped_directories() {
   jq '
     [.nodes[]? | select(IN(.host_ids[]; $host)).name] as $kept
@@ -4131,6 +4162,7 @@ jq_plan_restore() {
     def other_servers: .host as $host | .servers[] | select(.id != $host);
     def has_flag($flag): any(.marks[]; . == $flag);
     def own_revision: own.revision // .data.fileRevision;
+    # The other servers that are known to be up: their etcd runs, or this recovery has stopped it.
     def survivors: [other_servers | select(.state == "running" or has_flag("stopped")).id];
     def running_clients: [.clients[] | select(.state == "running").id];
 
@@ -4141,10 +4173,10 @@ jq_plan_restore() {
       elif .backup != null and .backup.revision > (own_revision // 0) then "freshest"
       else "own" end;
 
-    # Returns the revision at which the local etcd lost its leader, or null if that etcd may have missed earlier
-    # changes. The answer "no leader" proves that etcd has run without a break, because a member that restarts
-    # without quorum does not answer at all. Phase 1 stops etcd, so a repeated check reuses the first result, as
-    # long as the revision has not grown.
+    # Returns the revision at which the local etcd lost its leader. Returns null if that etcd may have been down,
+    # and so may have missed changes. A member that restarts without quorum does not answer at all, so the answer
+    # "no leader" proves that it kept running. After phase 1 has stopped etcd, the first check'\''s result is reused,
+    # unless the revision has grown.
     def leaderless_revision:
       .earlier.promotion.currentRevision as $earlier
       | if .source == "local" and (own | .reportsNoLeader and (has_flag("moved") | not)) then own.revision
@@ -4171,8 +4203,8 @@ jq_plan_restore() {
         else null end;
 
     # Returns the promotion rule (hold-all or keep-primaries), and the hosts that are known to be running or lost.
-    # A client host that does not answer counts as lost. It needs no fencing, because Patroni demotes a primary
-    # with replicas when etcd is gone. If only the Control Plane of a client host is down, the host may have
+    # A client host that does not answer counts as lost. It needs no fencing: without etcd, Patroni demotes any
+    # primary that has replicas. A client host whose machine answers but whose Control Plane is down may have
     # rebooted, so it is in neither list.
     def promotion:
       reason_to_hold as $reason
@@ -4208,8 +4240,8 @@ jq_plan_restore() {
     # Lists the effects of a restore plan on the etcd data, each host and each database node. An effect has a subject
     # (what it affects), a kind, and further fields that depend on the kind.
     # Predicts for each database node whether it will keep its primary, get a new one, or stay read-only. This is
-    # only a forecast. Phase 3 makes the real decision by the same rule, and jq_decide_hold chooses the instance
-    # to promote.
+    # only a forecast. Phase 3 makes the real decision, by the same rule. The function jq_decide_hold chooses the
+    # instance to promote.
     # Orders the names of hosts, nodes, instances and databases as people expect, with n2 before n10. In bash, sort -V
     # does the same.
     def natural_key: [[strings | scan("[0-9]+|[^0-9]+") | if test("^[0-9]") then tonumber else . end], .];
@@ -4231,12 +4263,13 @@ jq_plan_restore() {
         elif $awaited == [] then promote("is-promoted")
         elif $leader != "plan-recovery-hold" and $awaited - $promotion.lostHosts == [] then
           promote("is-promoted-if-caught-up")
-        # Only client hosts are absent. Their Postgres may still be running, because a Control Plane can exit just
-        # from the loss of quorum.
+        # Only client hosts are absent. The loss of quorum alone can make their Control Plane exit, so their
+        # Postgres may still be running.
         elif $awaited - [$facts.servers[].id] == $awaited then
           {kind: "is-promoted-if-running", hosts: ($awaited | unique_names)}
         else {kind: "is-held", hosts: ($awaited | unique_names)} end;
 
+    # Says which data etcd is restored from, and whether that sets newer data on this host aside.
     def data_effects:
       restore_source as $source | own_revision as $revision
       | ({subject: "etcd"}
@@ -4248,10 +4281,12 @@ jq_plan_restore() {
       (select($source == "backup" and ($revision // 0) > .backup.revision)
         | {subject: .host, kind: "has-newer-data", $revision});
 
+    # Says how old the restored etcd data is.
     def age_effect:
       (if restore_source | IN("backup", "freshest") then .backup.created else .databases.writtenAt end) as $written
       | {subject: "etcd", kind: "data-age", seconds: (if $written == null then null else .time - $written end)};
 
+    # Says what the restore will do to each database node.
     def node_effects($promotion; $destroyed):
       . as $facts
       | (survivors + running_clients + [select(.data.isNewMachine | not).host]) as $running
@@ -4269,6 +4304,7 @@ jq_plan_restore() {
     # Turns each effect of a restore plan into a sentence for the operator. No code depends on the wording.
     def names: join(", ");
     def age: if . == null or . < 0 then "unknown" else "\(. / 3600 | floor) h \(. / 60 % 60) min" end;
+    # Describes where a database node gets its new primary, and whose commits that primary may lack.
     def describe_promotion($condition):
       "gets a primary on \(.hosts | join(" or "))\($condition)"
       + if .without == [] then "" else ", without the commits that only \(.without | names) has" end;
@@ -4318,11 +4354,12 @@ jq_plan_restore() {
       .tokenWindow == "always" or (.tokenWindow == "if-needed"
         and (.clients != [] or survivors != [] or keeps_instances_running or .earlier.invalidatesTokens));
 
-    # Whether phase 3 has to run again. It does if an earlier attempt kept the existing primaries, and the rule
-    # for promotions has changed since. Those primaries may then be outdated.
+    # Whether phase 3 has to run again. An earlier attempt may have decided to keep the existing primaries. If that
+    # decision has changed since, those primaries may be outdated, so phase 3 is repeated.
     def must_repeat_phase_3($promotion):
       .earlier.promotion | .rule == "keep-primaries" and del(.currentRevision) != ($promotion | del(.currentRevision));
 
+    # Lists the names of the steps that phases 1 to 4 will run, in order.
     def steps($promotion):
       restore_source as $source | (own | has_flag("moved")) as $has_moved
       | {"save-snapshot": ($source | IN("own", "freshest")),
@@ -4365,6 +4402,7 @@ jq_plan_restore() {
 jq_format_effects() {
   jq '
     def in_order_by(key): to_entries | group_by(.value | key) | sort_by(.[0].key) | map(map(.value));
+    # Joins a list of names for one table row, and shortens a list of more than three.
     def abridge: if length == 1 then first
       elif length > 3 then "each of \(.[:2] | join(", ")) and \(length - 2) more" else "each of \(join(", "))" end;
 
@@ -4432,8 +4470,8 @@ record_event() {
   record_events "${event}}"
 }
 
-# Records one event for each line of JSON. Until the preflight checks have passed, events are only queued in memory
-# (EVENT_QUEUE). So a dry run records nothing, and neither does a run that fails those checks.
+# Writes events, one line of JSON each, to the log and to syslog. Until the preflight checks have passed, events are
+# only queued in memory (EVENT_QUEUE). So nothing is recorded by a dry run, or by a run that fails those checks.
 record_events() {
   local events="$1"
   local event
@@ -4444,13 +4482,13 @@ record_events() {
   # A colon after the script's name marks the line as an event, unlike an ordinary message that contains JSON.
   while IFS= read -r event; do LOG_NAME="${LOG_NAME}:" log "${event}"; done <<<"${events}" || true
   flush_to_disk "${LOG_FILE}" || true
-  # Errors are not sent to syslog: they may quote database rows, and more people can read syslog than this log.
+  # Errors are not sent to syslog, because they may quote database rows, and syslog has more readers than our log.
   if [[ "${events}" == '{"event":"error"'* ]]; then return 0; fi
   with_timeout 2 logger --tag plan-recovery --size 8192 <<<"${LOG_NAME} ${events//$'\n'/$'\n'${LOG_NAME} }" || true
 } 2>/dev/null
 
 # == failures.sh
-# Error handling. A failed query must never be mistaken for the answer "no". So when a query fails, a function that
+# Error handling. A failed query must never be mistaken for the answer "no". After such a failure, a function that
 # prints a value returns an error, and a yes/no function aborts the script. Yes/no functions check the status of every
 # command themselves, because bash disables `set -e` inside a condition.
 
@@ -4459,7 +4497,7 @@ abort() {
   local status="$?"
   if ((status == 0)); then status=1; fi
   if ((BASHPID != ${JOB_PID:-$$})); then exit "${status}"; fi
-  report_failed_read "${status}" "${BASH_LINENO[0]}"
+  exit_after_failed_query "${status}" "${BASH_LINENO[0]}"
 }
 
 # Succeeds if an exit status is one that `die` uses (64 to 78), which means that the error has already been printed.
@@ -4469,7 +4507,7 @@ is_die_exit_status() {
 }
 
 # Exits after a query has failed. The error names the value that could not be read, and the step that is unfinished.
-report_failed_read() {
+exit_after_failed_query() {
   local status="$1" line="$2"
   local subject='an answer' cause="status ${status}" caller="${FUNCNAME[2]}" option=''
   local -a code etcd_failure=()
@@ -4490,8 +4528,8 @@ report_failed_read() {
     "run this script again${option}, to finish what is left: ${CURRENT_STEP:-the preflight checks and all steps}"
 }
 
-# Installs the error traps in a script that lacks the shared `main` function, such as triage.sh. The exit trap turns
-# status 70 back into 1, because `die` uses 70 in place of 1.
+# Installs the error traps in a script that lacks the shared `main` function, such as triage.sh. `die` exits with 70
+# when it is asked for status 1, so the exit trap turns 70 back into 1.
 install_error_traps() {
   set -E
   shopt -s inherit_errexit
@@ -4519,11 +4557,10 @@ has_exit_status() {
   ((actual == expected)) || return "${actual}"
 }
 
-# Tells a program's negative answer, such as "not found", from a malfunction. Succeeds if the program has succeeded or
-# has given a negative answer. The first argument is a regular expression for such answers, and is matched against
-# "STATUS OUTPUT" in lower case. An operating system error, such as a full disk, is always a malfunction, because it
-# often makes a program also report invalid input.
-has_expected_outcome() {
+# Succeeds if a program has worked, even if its answer was negative, such as "not found". Fails on a malfunction. The
+# first argument is a regular expression for the negative answers. It is matched against "STATUS OUTPUT" in lower case.
+# A system error, such as a full disk, is always a malfunction, even if the program also reports invalid input.
+has_valid_answer() {
   local no="$1" status="$2" output="$3"
   if ((status == 0)); then return 0; fi
   if ((status > 128)) || is_out_of_resources_error "${output}" || is_permission_or_io_error "${output}"; then
@@ -4546,8 +4583,8 @@ is_permission_or_io_error() {
   [[ "${output,,}" =~ ${pattern} ]]
 }
 
-# Exits with the error message of a program that failed unexpectedly. If the program was killed, timed out or printed
-# nothing, only returns its status. Partial output is not shown, because it may contain secrets.
+# Exits with the error message of a program that failed unexpectedly. Returns the status instead if the program was
+# killed, timed out or printed nothing. The partial output of such a program is not shown, because it may have secrets.
 report_program_failure() {
   local command="$1" status="$2" output="$3"
   if ((status > 128 || status == 124)) || [[ -z "${output}" ]]; then return "${status}"; fi
@@ -4559,10 +4596,10 @@ report_program_failure() {
 }
 
 # Reports a program's failure as an error, unless the failure only means "no". The first argument is a regular
-# expression that matches "STATUS OUTPUT" for such a negative answer (see has_expected_outcome).
-report_unexpected_outcome() {
+# expression that matches "STATUS OUTPUT" for such a negative answer (see has_valid_answer).
+report_if_malfunction() {
   local no="$1" command="$2" status="$3" output="$4"
-  has_expected_outcome "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
+  has_valid_answer "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
 }
 
 # Runs a command as a yes/no check, and returns 0 for yes and 1 for no. The first argument is a regular expression for
@@ -4571,16 +4608,16 @@ is_successful() {
   local no="$1" command=("${@:2}")
   local output status=0
   output=$("${command[@]}" 2>&1) || status=$?
-  report_unexpected_outcome "${no}" "${command[*]}" "${status}" "${output}" || abort
+  report_if_malfunction "${no}" "${command[*]}" "${status}" "${output}" || abort
   ((status == 0))
 }
 
-# Runs a command and prints its output. The first argument is a pattern for harmless failures, which return 0.
+# Runs a command and prints its output. Ignores a failure if "STATUS OUTPUT" matches the regex in the first argument.
 get_output_allowing_failure() {
   local no="$1" command=("${@:2}")
   local output status=0
   output=$("${command[@]}" 2>&1) || status=$?
-  report_unexpected_outcome "${no}" "${command[*]}" "${status}" "${output}" || return
+  report_if_malfunction "${no}" "${command[*]}" "${status}" "${output}" || return
   printf '%s\n' "${output}"
 }
 
@@ -4593,10 +4630,10 @@ take_lock() {
 }
 
 # == file-checks.sh
-# Checks files with programs such as openssl. A program that malfunctions is never mistaken for a bad file.
+# Checks files with programs such as openssl. If the program itself malfunctions, the file is not reported as bad.
 
 # Succeeds if a directory's files match the checksums on standard input. Further arguments are passed to sha256sum.
-has_listed_checksums() {
+has_matching_checksums() {
   is_successful '^1 .*(did not match|properly formatted|no such file|is a directory|no file was verified)' verify_directory_checksums "$@"
 }
 
@@ -4614,15 +4651,15 @@ verify_directory_checksums() (
 # Rule: the scripts use these functions in place of those three commands.
 
 # Prints attributes of a file, in a format of find -printf. Follows symbolic links.
-describe_file() {
+get_file_attributes() {
   local format="$1" files=("${@:2}")
   find -L "${files[@]}" -maxdepth 0 -printf "${format}\n"
 }
 
-get_file_size() { describe_file %s "$1"; }
+get_file_size() { get_file_attributes %s "$1"; }
 
 # Prints the Unix time at which a file was last modified.
-get_modification_time() { describe_file %Ts "$1"; }
+get_modification_time() { get_file_attributes %Ts "$1"; }
 
 # Flushes the contents of files, or the entries of directories, so that they survive a power cut.
 flush_to_disk() { with_timeout 600 sync --data -- "$@"; }
@@ -4691,14 +4728,14 @@ query_each_in_parallel() {
 
 # == network.sh
 
-# Prints the IP addresses of a host name or address. Prints nothing if the name is unknown, and also if no name server
-# answers. To test whether a host is up, use look_up_host, which tells those two cases apart.
+# Prints the IP addresses of a host name or address. Prints nothing if the name is unknown, or if no name server
+# answers. Before testing whether a host is up, use look_up_host instead, which exits if no name server answers.
 get_ip_addresses() {
   local address="$1"
   local entries not_found=2 timed_out=124
   if ! is_host_name "${address}"; then
     printf '%s\n' "${address}"
-  elif entries=$(call_resolver getent ahosts "${address}"); then
+  elif entries=$(run_with_short_dns_timeout getent ahosts "${address}"); then
     awk '!seen[$1]++ { print $1 }' <<<"${entries}"
   else
     has_exit_status "${not_found}" || has_exit_status "${timed_out}"
@@ -4719,7 +4756,7 @@ look_up_host() {
 
 # Runs a program that looks up a host name. The outage may have taken down a name server too, so the resolver is told to
 # try the next name server after 1 s instead of 5 s.
-call_resolver() {
+run_with_short_dns_timeout() {
   local seconds=$((${WAIT_FACTOR:-1} < 5 ? ${WAIT_FACTOR:-1} : 5))
   RES_OPTIONS="attempts:5 timeout:${seconds}" with_timeout 30 "$@"
 }
@@ -4730,13 +4767,13 @@ is_host_name() {
   [[ ! "${address}" =~ ^[0-9.]*$|: ]]
 }
 
-# Succeeds if the resolver says that a host name does not exist. getent fails in the same way when no name server
-# answers. So this tries to connect with bash instead, whose error message gives the reason.
+# Succeeds if the resolver says that a host name does not exist. getent cannot tell an unknown name from a dead name
+# server. So this tries to connect with bash instead, whose error message gives the reason.
 is_name_unknown() {
   local name="$1"
   local error
   # shellcheck disable=SC2016  # expanded by the inner bash
-  error=$(call_resolver bash -c '</dev/tcp/"$0"/"$1"' "${name}" 0 2>&1) || true
+  error=$(run_with_short_dns_timeout bash -c '</dev/tcp/"$0"/"$1"' "${name}" 0 2>&1) || true
   [[ "${error}" =~ 'Name or service not known'|'No address associated' ]]
 }
 
@@ -4799,8 +4836,8 @@ probe_port() {
   echo "${best}"
 }
 
-# Prints `open`, `refused` or `silent` (no answer) for a port. An error on this machine makes the function fail instead.
-# Printing `silent` would be unsafe then, because the server would appear to be down although it may have quorum.
+# Prints `open`, `refused` or `silent` (no answer) for a port. Fails if the error is on this machine. Printing `silent`
+# would be unsafe then, because a server that has quorum would appear to be down.
 probe_ip_address() {
   local ip_address="$1" port="$2" seconds="$3"
   local error status=0
@@ -4869,8 +4906,8 @@ http_request() {
 }
 
 # Succeeds if the last curl command failed because of the server, the network or a certificate. Other failures, such as
-# a full disk, say nothing about the server. An unreadable local certificate counts as a certificate failure, so that
-# the scripts go on and let this machine join. That case arises on a new machine, or after a power cut.
+# a full disk, say nothing about the server. A local certificate that curl cannot read also counts. That is common on a
+# new machine or after a power cut, and must not stop the scripts that join the machine to the cluster.
 is_http_or_network_error() {
   local status="$?"
   case "${status}" in
@@ -4932,7 +4969,7 @@ set_option() {
   OPTIONS["${flag}"]="${value}"
 }
 
-# Prints those of the given flags that this script was called with, and their values, one word per line.
+# Prints each flag in the arguments that is also on this script's command line, with its value. One word per line.
 list_given_options() {
   local flag
   for flag in "$@"; do
@@ -4944,7 +4981,7 @@ list_given_options() {
 
 # == output.sh
 
-# Messages go to descriptor 3, so that command substitutions never capture them. A closed terminal is not an error.
+# Prints a message with the time. It goes to descriptor 3, so that $(...) never captures it. Write errors are ignored.
 print_line() {
   local text="$1"
   if has_session_dropped; then return 0; fi
@@ -5019,10 +5056,10 @@ report_error() {
 
 # == prompts.sh
 
-# Like `read`, for a line that the operator types. It fails at the end of the input, and after an hour.
+# Reads a line that the operator types, with the arguments of `read`. Fails at end of input, or after an hour.
 read_typed_line() {
   local question status=0
-  # Lock a file during the prompt, so that other scripts can see why this one is waiting (require_no_open_prompt).
+  # Lock a file during the prompt, so that other scripts can tell that this script is waiting for an answer.
   if [[ -n "${SHARED_SCRATCH:-}" ]]; then
     exec {question}>"${SHARED_SCRATCH}/question"
     echo "${BASHPID}" >&"${question}"
@@ -5035,7 +5072,7 @@ read_typed_line() {
   return "${status}"
 }
 
-# Succeeds if the operator types the given word. On a terminal, any other answer except no repeats the prompt.
+# Prompts the operator, and succeeds if the answer is the given word. On a terminal, asks until it is that word or "no".
 ask_to_confirm() {
   local word="$1" prompt="$2"
   local typed
@@ -5067,8 +5104,8 @@ ask_for_secret() {
 
 # == sudo.sh
 
-# Puts sudo before each command in a message, so that an operator who used sudo can paste the command. Reads the message
-# from standard input, and prints it. Error and progress lines stay unchanged, because they only quote commands.
+# Reads a message from standard input, and prints it with sudo before each command, ready for the operator to paste.
+# Error and progress lines stay unchanged, because the commands in them are not meant to be run.
 add_sudo() {
   local commands='bash [^ 0-9-]|journalctl |fuser |kill [0-9]|ss -|ssh [^ ]+ true|ip (address|route) add '
   commands+="|$(get_service_command_pattern)" || return
@@ -5098,7 +5135,7 @@ get_service_command_pattern() {
 # Rule: once sudo has lost the operator's terminal, a script stops printing, and cancels any prompt. The log still gets
 # every line.
 
-# Finds the sudo process, as the nearest ancestor on another terminal, and exports its PID in PLAN_TERMINAL_RELAY.
+# Exports the PID of sudo in PLAN_TERMINAL_RELAY. sudo is taken to be the nearest ancestor process on another terminal.
 find_sudo_process() {
   local pid="$$" own_terminal='' parent terminal
   if [[ -n "${PLAN_TERMINAL_RELAY:-}" || ! -t 3 ]]; then return 0; fi
@@ -5139,7 +5176,7 @@ get_uptime() {
 
 # Runs a program with a time limit in seconds, such as 1.3, and returns 124 if the limit is reached. No other function
 # calls `timeout`. The program gets its own process group, so it survives the SIGHUP of a dropped SSH session. It runs
-# in the background, because bash handles Ctrl-C at once only during `wait`.
+# in the background, because bash would delay the handling of Ctrl-C during a foreground command.
 with_timeout() {
   local seconds="$1"
   local tenths started ended status=0
@@ -5151,7 +5188,7 @@ with_timeout() {
   # process group, because older releases of uutils' timeout would leave the program running.
   if ((BASHPID != $$)); then trap 'kill -- "$!" "-$!" 2>/dev/null || true; exit 130' INT TERM; fi
   wait "$!" || status=$?
-  # Some versions of `timeout` report a timeout as 125 or 137. A program can exit that way too, so check the time.
+  # Some versions of `timeout` report a timeout as 125 or 137. Those have other causes too, so check the elapsed time.
   if ((status == 125 || status == 137)); then
     read -r ended _ </proc/uptime
     if ((10#${ended/./} - 10#${started/./} >= tenths * 10)); then status=124; fi
@@ -5218,11 +5255,11 @@ use_bundled_tools() {
 }
 
 # Verifies the checksums of the bundled tools. Hashing takes about a second, which would prolong the outage in phases 2
-# to 4. So the scripts that recover.sh starts skip the hashing if no file's inode or change time has changed.
+# to 4. So a script skips the hashing if its parent, such as recover.sh, has done it and no file has changed since.
 require_bundled_tool_checksums() {
   local folder="$1" architecture="$2" expected="$3"
   local files found
-  if files=$(describe_file '%p %D %i %s %C@' "${BUNDLED_TOOLS_DIR}"/* 2>&1) \
+  if files=$(get_file_attributes '%p %D %i %s %C@' "${BUNDLED_TOOLS_DIR}"/* 2>&1) \
     && [[ "${PLAN_VERIFIED_TOOLS:-}" == "${expected} ${files}" ]]; then
     return
   fi
@@ -5245,7 +5282,7 @@ require_executable_tools() {
     die 69 "cannot execute ${unusable:-the tools in ${directory}}" \
       'copy the bundle to a file system without noexec, such as /root, and run: chmod 755 tools/*/*'
   fi
-  # A policy such as fapolicyd's can forbid execution although the file modes and the mount allow it, so try each tool.
+  # Try to run each tool, because a security policy such as fapolicyd's can block even an executable file.
   for name in 'age' 'etcd' 'etcdctl' 'etcdutl' 'jq'; do
     if [[ ! -e "${directory}/${name}" ]]; then continue; fi
     status=0
@@ -5266,12 +5303,14 @@ print_version() {
 require_commands() {
   local name
   for name in "$@"; do
-    if ! type -P "${name}" >/dev/null; then die 69 "${name} is not installed" "install it in one of ${PATH}"; fi
+    if ! type -P "${name}" >/dev/null; then
+      die 69 "${name} is not installed" "install it in one of these directories: ${PATH}"
+    fi
   done
 }
 
-# Exits if any of the programs below is BusyBox's version, which lacks options that the scripts use. This is checked
-# first, because the resulting errors would look like a lock conflict or a damaged file.
+# Exits if any of the programs below is BusyBox's version, which lacks options that the scripts use. This check runs
+# first, because BusyBox's errors would otherwise look like a lock conflict or a damaged file.
 require_no_busybox() {
   local busybox name path
   local -a applets=()

@@ -7,7 +7,7 @@ main() {
     exit 0
   fi
   preflight
-  assess_planned_effects
+  list_effects_to_confirm
   if is_dry_run; then
     show_steps
     exit 3
@@ -85,7 +85,7 @@ is_dry_run() { [[ -z "${OPTIONS[--apply]:-}" ]]; }
 
 # Lists this run's effects on each host and database, for the operator to confirm. This calls the script's own
 # describe_effects function, if there is one. That function also sets IRREVERSIBLE to what this run cannot undo.
-assess_planned_effects() {
+list_effects_to_confirm() {
   if ! declare -F describe_effects >/dev/null || is_step_of_another_script; then return 0; fi
   if is_dry_run || has_operator_confirmed_script; then
     IRREVERSIBLE=''
@@ -112,7 +112,7 @@ move_log_to_disk() {
 }
 
 # Records the script's errors, its exit status and its number of changes as events.
-end_run() {
+log_end_of_run() {
   local status="$1"
   local changes errors
   changes=$(<"${CHANGE_COUNT_FILE}") errors=$(<"${ERROR_FILE}")

@@ -52,7 +52,7 @@ check_backup_file() {
   local file="$1" number="$2"
   local directory="${SCRATCH}/backup.${number}" status=0 kind manifest backup_ca own_ca
   printf 'path %s\n' "${file}"
-  describe_file 'bytes %s\nmodified %Ts' "${file}"
+  get_file_attributes 'bytes %s\nmodified %Ts' "${file}"
   kind=$(get_backup_kind "${file}")
   echo "kind ${kind}"
   if [[ "${kind}" == 'archive' ]] && manifest=$(tar -xOf "${file}" --occurrence manifest.json); then

@@ -143,7 +143,7 @@ def report_age_remarks($reports):
     | (max - min | select(. > 1800)
         | "the files were collected \(duration) apart. A host that kept running may have advanced since"),
       ($now - max | select(. > 3600)
-        | "the newest evidence is \(duration) old. Collect it again if any host has run since")),
+        | "the newest triage report is \(duration) old. Collect it again if any host has run since")),
   ([$reports[].inventory] | unique | select(length > 1) | "the files come from bundles of different inventories");
 
 # Points out an unverified backup that might have the newest data, because such a backup is never recommended.
@@ -188,7 +188,7 @@ map(validate_file) as $files
 | ($best_backup // $ranking[0] // $sole_host) as $best
 | [
     ($files[] | select(.problem != null) | "\(.file): \(.problem). Collect it again, or omit the file"),
-    (select($reports == []) | "there is no evidence to compare. Run bash triage.sh --json on each host"),
+    (select($reports == []) | "there is no triage report to compare. Run bash triage.sh --json on each host"),
     different_cluster_problems($reports; $hosts),
     # Restoring while any host has an etcd leader causes split brain, so excluded hosts are checked too.
     ([$reports[] | own_observation, peer_observations] | group_by(.host)[] | latest | leader_problem),

@@ -87,7 +87,7 @@ def service_finding:
 def data_finding:
   "last write \(.lastWrite // "unknown")" as $last_write
   | if .revision != null then finding("ok"; "data"; "the local etcd data is at revision \(.revision), \($last_write)")
-    elif .state == "stopped" then finding("note"; "data"; "the local member is stopped, \($last_write)")
+    elif .state == "stopped" then finding("note"; "data"; "the local etcd member is stopped, \($last_write)")
       + {remedy: "to read its revision, run triage.sh --deep"}
     elif .state == "absent" then finding("problem"; "data"; "this host has no etcd data")
     elif .state == "unread" then finding("unknown"; "data"; "could not read the local etcd revision")

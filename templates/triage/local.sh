@@ -71,7 +71,7 @@ collect_data_files() {
   flock --shared --nonblock --conflict-exit-code 75 "${database}" true || lock_status="$?"
   if ((lock_status == 0)); then echo 'inUse false'; elif ((lock_status == 75)); then echo 'inUse true'; fi
   date -u -r "${database}" '+lastWrite %FT%TZ'
-  describe_file 'databaseBytes %s' "${database}"
+  get_file_attributes 'databaseBytes %s' "${database}"
   if [[ "${logs[-1]}" =~ -([0-9a-f]{16})\.wal$ ]]; then # a WAL file's name ends with its first raft index
     echo "logFiles ${#logs[@]}"
     echo "raftIndexAtLeast $((16#${BASH_REMATCH[1]} > 0 ? 16#${BASH_REMATCH[1]} - 1 : 0))"
@@ -111,7 +111,7 @@ create_dir_for_etcd_copy() {
 
 # Reads the revision of a stopped member by starting etcd on a copy of its data. The member's write-ahead log may be
 # ahead of its database file, so the revision is known only after etcd has replayed that log.
-check_stopped_member() {
+check_stopped_etcd_on_copy() {
   local client_url='http://127.0.0.1:32379' peer_url='http://127.0.0.1:32380'
   local etcd_pid failure
   if [[ ! -f etcd/member/snap/db ]] || is_file_locked etcd/member/snap/db; then
@@ -127,7 +127,7 @@ check_stopped_member() {
   disown "${etcd_pid}" # otherwise bash reports the killed etcd, which looks like a crash of this script
   until http_request 5 "${client_url}/metrics" | filter_metrics | grep -E '^(revision|keys|memberId) '; do
     if [[ ! -d "/proc/${etcd_pid}" ]]; then
-      failure=$(get_etcd_failure "${COPY_DIR}/log")
+      failure=$(get_etcd_fatal_error "${COPY_DIR}/log")
       require_etcd_error_about_data "${failure}"
       die 78 "etcd does not start on a copy of the data: ${failure:0:300}" \
         'recover on another server, or run bash recover.sh here: it lists the backups if the data is unusable'

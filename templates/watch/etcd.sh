@@ -34,7 +34,7 @@ probe_endpoint() {
 # Probes the etcd members, and sets HEALTH, VOTERS, UNKNOWN_MEMBERS and HEALTHY_URL (a healthy member's client URL).
 # Asks the local member first if it is healthy, because in a split brain the other members may belong to another
 # cluster. LOCAL_CLUSTER_ID is set only if the local member has supplied the member list.
-load_cluster_state() {
+load_etcd_member_health() {
   local results host state client_url peer_url response members
   local -a local_peers=() healthy_peers=() other_peers=()
   local -A rank=([down]=0 [unknown]=1 ['no-leader']=2 [healthy]=3)
@@ -174,7 +174,7 @@ export_cluster_identity() {
 
 # Checks etcd's alarms and quota. During an alarm, etcd rejects writes but keeps its leader, so the quorum check would
 # not notice.
-check_storage() {
+check_etcd_alarms_and_quota() {
   local response alarm_help='Whether etcd has raised an alarm.' size quota percent
   if [[ -z "${HEALTHY_URL}" ]]; then return 0; fi # check_quorum has already reported the failure
   response=$(fetch_from_member "${HEALTHY_URL}/health?serializable=true")

@@ -20,7 +20,7 @@ check_database_failure_tolerance() {
   add_metric database_losses_to_last_copy "${last_copy}" 'Fewest hosts whose loss takes every instance.' "${label}"
   if [[ "${off_host}" == 'no' ]]; then
     add_metric database_off_host_repository 0 "${help}" "${label}"
-    if ((last_copy <= 1)); then add_check_result "${WARNING}" "database ${database} has one copy and no off-host repository"; fi
+    if ((last_copy <= 1)); then add_check_result "${WARNING}" "database ${database} has only one copy of its data and no off-host repository"; fi
     return
   elif [[ "${off_host}" == 'yes' ]]; then
     add_metric database_off_host_repository 1 "${help}" "${label}"

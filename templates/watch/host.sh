@@ -195,7 +195,7 @@ check_blocked_promotions() {
 
 # Warns about an unfinished recovery. Until it is finished, servers may be missing from the cluster. They may also still
 # have old etcd data, and then only the start guard keeps them from starting.
-check_recovery() {
+check_for_unfinished_recovery() {
   local directory state='none' unfinished=0
   directory=$(get_current_recovery_dir plan-recovery)
   if [[ -n "${directory}" ]]; then state=$(get_recovery_state "${directory}"); fi
@@ -265,7 +265,7 @@ check_stack_node_constraints() {
   add_metric stack_stale_nodes "${#stale[@]}" 'Number of node IDs in the stack file that are not in the Swarm.'
   if ((${#stale[@]} > 0)); then
     if [[ -f "${stack_file}.corrected" ]]; then fix="replace it with ${stack_file}.corrected"; fi
-    add_check_result "${WARNING}" "${stack_file} pins nodes that no longer exist (${stale[*]}): ${fix} before the next deploy"
+    add_check_result "${WARNING}" "${stack_file} pins services to Swarm nodes that no longer exist (${stale[*]}): ${fix} before the next deploy"
   fi
 }
 

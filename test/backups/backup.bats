@@ -132,7 +132,7 @@ load case
   back_up 1 "Missing: ${WORK}/site/app.env"
   set_clock '3 days'
   back_up 1 'is incomplete'
-  assert_equal "$(kept) $(get_record backup complete)" '1 3 4 no'
+  assert_equal "$(kept) $(get_etcd_value backup complete)" '1 3 4 no'
   rehearse 1 'is incomplete'
 }
 

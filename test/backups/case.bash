@@ -51,7 +51,7 @@ back_up() { expect "${1:-0}" "${2:-Saved: }" before/backup.sh --apply; }
 
 rehearse() { expect "${1:-0}" "${2:-could be recovered today}" before/rehearse.sh --apply; }
 
-newest() { get_record backup file; }
+newest() { get_etcd_value backup file; }
 
 # Prints the names in the backup directory, with each archive shortened to its sequence number.
 kept() { find "${BACKUPS}/" -mindepth 1 -maxdepth 1 -printf '%f\n' | sed -E 's/.*Z-([0-9]+)\.tar$/\1/' | LC_ALL=C sort | xargs; }

@@ -56,7 +56,7 @@ assert_metric() { assert_line "plan_$1{cluster=\"acme\",host=\"host-1\",$2} $3";
   assert_metric database_off_host_repository 'database="minio"' 0
   refute_line --regexp 'off_host_repository.*hidden'
   assert_equal "$(grep -c '^# TYPE plan_database_losses_to_last_copy' <<<"${output}")" 1
-  expect 1 'database minio has one copy and no off-host repository' before/watch.sh
+  expect 1 'database minio has only one copy of its data and no off-host repository' before/watch.sh
   assert_output --regexp 'no backup of database replicas .*no backup of database remote '
   refute_output --partial 'database spread'
 }

@@ -27,7 +27,7 @@ SCRIPT
   for skip in 2 3; do # the files of the service are listed first
     break_program docker 'inspect container1' "${skip}"
     back_up 1 'is incomplete'
-    assert_equal "$(get_record backup complete)" no
+    assert_equal "$(get_etcd_value backup complete)" no
   done
 }
 

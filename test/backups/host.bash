@@ -52,7 +52,7 @@ create_host() {
 }
 
 # Prints a field of a record in plan-recovery/.
-get_record() {
+get_etcd_value() {
   local record="$1" field="$2"
   sed -n "s/^${field} //p" "${DATA}/plan-recovery/${record}"
 }

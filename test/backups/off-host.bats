@@ -12,9 +12,9 @@ load case
   assert_equal "$(find "${WORK}/remote/acme" -type f -printf '%m\n' | xargs)" '600 600'
   refute grep -rqa -e secret-1 -e 'known value' "${WORK}/remote"
   for key in key second-key; do
-    age -d -i "${WORK}/${key}" "${WORK}/remote/acme/$(get_record off-host-copy file)" | cmp - "$(newest)"
+    age -d -i "${WORK}/${key}" "${WORK}/remote/acme/$(get_etcd_value off-host-copy file)" | cmp - "$(newest)"
   done
-  assert_equal "$(ls "${BACKUPS}/encrypted")" "$(get_record off-host-copy file)"
+  assert_equal "$(ls "${BACKUPS}/encrypted")" "$(get_etcd_value off-host-copy file)"
   rehearse
 }
 
@@ -56,7 +56,7 @@ load case
   assert [ ! -e "${DATA}/plan-recovery/off-host-copy" ]
   mkdir "${WORK}/remote"
   back_up 0 "WARNING: off-host copies are unencrypted, and contain the cluster's CA key"
-  assert_equal "$(get_record off-host-copy encrypted)" no
+  assert_equal "$(get_etcd_value off-host-copy encrypted)" no
   rehearse
   rm "${BATS_TEST_TMPDIR}"/acme/*.tar
   rehearse 78 'has no copy that can be read back from store:acme/'
@@ -94,7 +94,7 @@ load case
   assert [ ! -e "${DATA}/plan-recovery/off-host-copy" ]
   wrap findmnt 'if [[ "$*" == */share* ]]; then echo nfs4 nas.example.com:/backups; else real "$@"; fi'
   back_up
-  assert [ -s "${WORK}/share/acme/$(get_record off-host-copy file)" ]
+  assert [ -s "${WORK}/share/acme/$(get_etcd_value off-host-copy file)" ]
   wrap getent 'echo 192.168.104.1'
   BUNDLE=encrypted back_up 1 'backup.example.com is this host'
 }
@@ -105,5 +105,5 @@ load case
   rm "${WORK}"/remote/acme/*
   wrap ssh 'echo "ERROR 403: Use By Others Is Forbidden" >&2; exec bash '"${FIXTURES@Q}"'/ssh "$@"'
   rehearse 78 'has no copy that can be read back'
-  assert_equal "$(get_record rehearsal result)" failed
+  assert_equal "$(get_etcd_value rehearsal result)" failed
 }

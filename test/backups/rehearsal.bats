@@ -6,8 +6,8 @@ fails() {
   echo 'result passed' >"${DATA}/plan-recovery/rehearsal"
   echo 'Result:   PASSED' >"${DATA}/plan-recovery/rehearsal-report.txt"
   rehearse "$@"
-  assert_equal "$(get_record rehearsal result)" failed
-  assert_equal "$(get_record rehearsal-report.txt Result: | xargs)" FAILED
+  assert_equal "$(get_etcd_value rehearsal result)" failed
+  assert_equal "$(get_etcd_value rehearsal-report.txt Result: | xargs)" FAILED
   assert [ ! -e "${DATA}/plan-recovery/rehearsing/copy" ]
 }
 
@@ -26,7 +26,7 @@ read_report() { run sed -n "/^$1\$/,/^\$/p" "${DATA}/plan-recovery/rehearsal-rep
   assert_output --partial 'WARNING: a new machine also needs the image control-plane:v0.10.0'
   assert_equal "$(cd "${DATA}/plan-recovery" && echo *) $(kept)" \
     'backup exposure images log obstacles rehearsal rehearsal-report.txt snapshots 1'
-  assert_equal "$(get_record rehearsal result) $(get_record rehearsal revision)" 'passed 4'
+  assert_equal "$(get_etcd_value rehearsal result) $(get_etcd_value rehearsal revision)" 'passed 4'
 }
 
 @test "the report says what became of the encrypted off-host copy and its key, and has no secrets" {
@@ -53,7 +53,7 @@ read_report() { run sed -n "/^$1\$/,/^\$/p" "${DATA}/plan-recovery/rehearsal-rep
 
   rm "${WORK}/tools/rsync" "${WORK}"/remote/acme/*
   fails 78 'has no copy that can be read back'
-  assert_regex "$(get_record rehearsal-report.txt Reason:)" 'has no copy that can be read back'
+  assert_regex "$(get_etcd_value rehearsal-report.txt Reason:)" 'has no copy that can be read back'
   read_report Checked
   refute_output --regexp 'off-host|was restored'
 }
@@ -64,7 +64,7 @@ read_report() { run sed -n "/^$1\$/,/^\$/p" "${DATA}/plan-recovery/rehearsal-rep
   run bash -c 'echo "$$" >"$1" && exec bash "$2" --apply &>/dev/null </dev/null 3>&-' _ "${WORK}/site/pid" \
     "${WORK}/local/before/rehearse.sh"
   assert_failure 137
-  assert_equal "$(get_record rehearsal-report.txt Result: | xargs)" UNFINISHED
+  assert_equal "$(get_etcd_value rehearsal-report.txt Result: | xargs)" UNFINISHED
 }
 
 @test "it uses the archive's certificates, not the host's" {
@@ -117,7 +117,7 @@ read_report() { run sed -n "/^$1\$/,/^\$/p" "${DATA}/plan-recovery/rehearsal-rep
 @test "a stack file that has another image or other variables than the running container is pointed out, without their values" {
   edit_json "${WORK}/swarm/container.json" '.[0].Config.Env = ["PGEDGE_HOST_ID=host-1", "PGEDGE_MQTT__PASSWORD=secret-1"]
     | .[0].Config.Image = "control-plane:v0.10.1@sha256:45"'
-  rehearse 0 'WARNING: the stack file differs from the backed-up Control Plane in these variables: PGEDGE_MQTT__PASSWORD'
+  rehearse 0 'WARNING: these variables differ between the stack file and the backed-up Control Plane: PGEDGE_MQTT__PASSWORD'
   assert_output --partial 'has the image control-plane:v0.10.0, but the Control Plane was running control-plane:v0.10.1'
 }
 

@@ -40,7 +40,7 @@ const wrappers =
 /** Commands that look like changes but are none, as `FUNCTION: COMMAND`. */
 const harmless = [
   /^(step|poll_until|retry_once|start_job|clean_up|query_each_in_parallel|is_successful|get_output_allowing_failure): \$/u, // the function is judged where it is named
-  /^assess_planned_effects: describe_effects$/u, // it is judged in the scripts that have one
+  /^list_effects_to_confirm: describe_effects$/u, // it is judged in the scripts that have one
   /^begin_run: select_hosts$/u, // likewise
   /^log: > \$\{LOG_FILE/u,
   /^record_events: (> \$\{EVENT_QUEUE\}$|logger )/u, // a dry run only fills the queue, which is in memory
@@ -49,22 +49,22 @@ const harmless = [
   /^(start|notify)_heartbeat: (>|mkfifo|disown) /u, // a pipe
   /^(print_version|find_newest_pg_dump): \$\{program\} (--)?version$/u,
   /^has_support_for_options: \$@$/u, // find, with options that only print
-  /^call_resolver: \$@$/u, // looks up a name
+  /^run_with_short_dns_timeout: \$@$/u, // looks up a name
   /^get_tool_version: \$@$/u, // prints the version
   /^decode_backup: \$\{decoder\} -dc$/u, // a decompressor, to standard output
   /^call_rclone: rclone /u, // lists features; transfers go through run
-  /^get_repository_info: .* pgbackrest info /u,
+  /^get_pgbackrest_info: .* pgbackrest info /u,
   /^stream_snapshot: \$\{extract/u, // tar, to standard output
   /^(query_with_timeout: docker exec|run_postgres_client: \$\{program\}) /u, // a SELECT
   /^read_wal: docker_once run --rm --network none /u, // pg_waldump, on a read-only mount
   // These write below SCRATCH, which is in memory.
   /^save_restore_plan: > \$\{OPTIONS\['--save-plan'\]\}$/u, // the file that the operator has asked for
   /^begin_run: mktemp -d \/dev\/shm\//u,
-  /^(make_new_plan: mv -- \$\{SCRATCH\}\/\S+ \$\{SCRATCH\}\/|present_plan: > \$\{plan\}$)/u,
+  /^(make_new_plan: mv -- \$\{SCRATCH\}\/\S+ \$\{SCRATCH\}\/|make_and_show_restore_plan: > \$\{plan\}$)/u,
   /^(load_backup|open_backup|load_databases?|plan_database_restore): mkdir (-p )?-- \$\{directory\}$/u,
   /^(open_archive|unpack_manifest): (tar -xf \S+ -C \$\{directory\} |rm -- \$\{archive_head\}$)/u,
-  /^(open_snapshot|write_manifest|read_archive_head|collect_configuration|convert_snapshot_to_archive|load_databases?|plan_\w+|save_placement_of_removed_hosts|compare_surviving_nodes|leave_out_lost_hosts): > (\$\{directory\}\/|manifest)/u,
-  /^(edit_removal_state|send_database_update|observe_addition|write_update_request|take_first_backups|start_first_backup|try_restore_from_each_repository|start_database_restore): > \$\{directory\}\/[\w${}]+\.json$/u,
+  /^(open_bare_snapshot|write_manifest|read_archive_head|collect_configuration|convert_snapshot_to_archive|load_databases?|plan_\w+|save_placement_of_removed_hosts|compare_surviving_nodes|leave_out_lost_hosts): > (\$\{directory\}\/|manifest)/u,
+  /^(edit_removal_state|send_database_update|write_addition_facts|write_update_request|take_first_backups|start_first_backup|try_restore_from_each_repository|start_database_restore): > \$\{directory\}\/[\w${}]+\.json$/u,
   /^(write_archive_head|collect_stack_file): (>|truncate .*) (\$\{target\}|manifest\.sha256)$/u,
   /^run_tar_on_backup: tar /u, // to standard output; its other uses go through run
   /: > \$\{(samples|response|task|error|database|metadata|request|plan|verdict|pid|client)_file\}$/u,
@@ -80,7 +80,7 @@ const harmless = [
 
 /** Functions that only a test in the fake world can judge: hesitation.bats shows that a dry run changes nothing. */
 const exempt = new Set([
-  'read_state_to_restore', // restores and starts a copy below SCRATCH
+  'read_nodes_from_etcd_data', // restores and starts a copy below SCRATCH
   'record_old_cluster_leader', // keeps evidence of a partition, but not in a dry run that the operator has typed
 ]);
 
@@ -88,7 +88,7 @@ const exempt = new Set([
 const unlogged = [
   /^move_log_to_disk: /u,
   /^start_temporary_etcd: (etcd |> \$\{log_file\}$)/u, // runs in the background, and logs its own command
-  /^(run_api_task|create_swarm_object): \w+_request /u, // they log their requests, and need the response
+  /^(start_api_task|create_swarm_object): \w+_request /u, // they log their requests, and need the response
   /^follow_task: \$\{watcher\} /u, // it is passed by name, and checked like a probe
   /^take_first_backup: bash /u, // that script logs for itself
   /^record_preexisting_failures: > \S+\.new$/u, // a draft, which `run` renames

@@ -86,7 +86,7 @@ test('a read in a condition has a branch for its failure, unless that takes the 
     'list_unresolved_instances', // it goes on to read the error
     'probe_host_health', // the host's API is asked instead
     'probe_member_health', // the member is not reported healthy, and the wait asks again
-    'probe_remote_service', // the service is not reported stopped
+    'probe_remote_control_plane', // the service is not reported stopped
     'probe_server_at_urls', // the revision is asked for in another way
     'query_held_node_instances', // the node stays held either way, and only the advice differs
     'record_unchecked_nodes', // the operator is told to check the node
@@ -98,7 +98,7 @@ test('a read in a condition has a branch for its failure, unless that takes the 
 
 test('no function prints a word in place of failing', () => {
   const printing = functions.filter(({ text }) => /\becho '?(unknown|null)\b/u.test(text));
-  expect(printing.map(({ name }) => name)).toEqual(['get_age', 'get_backup_age']); // both only describe a backup's age
+  expect(printing.map(({ name }) => name)).toEqual(['format_time_since', 'get_backup_age']); // both only describe a backup's age
 });
 
 const checkEach =

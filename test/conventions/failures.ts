@@ -2,7 +2,7 @@
 // everything that the condition calls, and it never sees the status of a substitution in an argument.
 
 import { forEachChild, parse, type SyntaxNode } from 'unbash';
-import { type BashFunction, selectFunctions } from '../../compiler/bash/functions.ts';
+import { type BashFunction, selectReachableFunctions } from '../../compiler/bash/functions.ts';
 import { memoize } from '../../compiler/text/memoize.ts';
 
 export interface Lapse {
@@ -113,7 +113,9 @@ function findUnguarded(functions: readonly BashFunction[]): ReadonlySet<string> 
   });
   const workers = functions.filter(({ name }) => !outputs.test(name));
   const predicates = workers.map(({ name }) => name).filter(isPredicate);
-  return new Set(selectFunctions(workers, [...tested, ...predicates]).map(({ name }) => name));
+  return new Set(
+    selectReachableFunctions(workers, [...tested, ...predicates]).map(({ name }) => name),
+  );
 }
 
 /** Whether a command can come back with a failure that it has not reported. */
@@ -263,7 +265,7 @@ export function findNeedlessGuards(
   const unguarded = new Set(
     scripts.flatMap((functions) => {
       const passed = functions.flatMap(getUses).flatMap(({ node }) => listPassedNames(node));
-      const hooks = selectFunctions(functions, passed).map(({ name }) => name);
+      const hooks = selectReachableFunctions(functions, passed).map(({ name }) => name);
       return [...findUnguarded(functions), ...hooks];
     }),
   );

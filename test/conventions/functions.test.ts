@@ -53,7 +53,7 @@ test('only query_each_in_parallel and start_job run things side by side, apart f
     [
       "check_backup_file",
       "check_start",
-      "check_stopped_member",
+      "check_stopped_etcd_on_copy",
       "create_backup",
       "encrypt_backup",
       "extract_snapshot",

@@ -1,7 +1,7 @@
 // Finds the functions that share state in ways that their callers cannot see.
 
 import { forEachChild, parse, type SyntaxNode } from 'unbash';
-import { type BashFunction, selectFunctions } from '../../compiler/bash/functions.ts';
+import { type BashFunction, selectReachableFunctions } from '../../compiler/bash/functions.ts';
 
 function listNodes(node: SyntaxNode, isEntered: (each: SyntaxNode) => boolean): SyntaxNode[] {
   const nodes = [node];
@@ -52,7 +52,7 @@ export function findStarters(
   { name }: BashFunction,
   functions: readonly BashFunction[],
 ): readonly string[] {
-  return selectFunctions(functions, [name])
+  return selectReachableFunctions(functions, [name])
     .map((each) => each.name)
     .filter((each) => /^(run|run_child_script|start_script|start_job)$/u.test(each));
 }

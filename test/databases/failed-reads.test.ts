@@ -56,12 +56,12 @@ test('a snapshot whose check is killed is not called damaged', async () => {
   const open = (fault: string, size = 544) =>
     call(
       'check',
-      `head -c ${size} /dev/zero >"$SCRATCH/backup.db"; ${fault}; open_snapshot "$SCRATCH/backup.db" "$SCRATCH"`,
+      `head -c ${size} /dev/zero >"$SCRATCH/backup.db"; ${fault}; open_bare_snapshot "$SCRATCH/backup.db" "$SCRATCH"`,
     );
   // A damaged page can make etcdutl run out of memory, so the checksum has to decide first.
   const outOfMemory = fail('timeout', 2, 'fatal error: out of memory');
   expectExit(await open(outOfMemory), 78, 'its checksum does not match');
-  expectExit(await open(kill('hash_stream')), 1, 'ERROR: could not read');
+  expectExit(await open(kill('sha256_of_stdin')), 1, 'ERROR: could not read');
   for (const fault of [kill('timeout'), fail('tr', 1, 'surprise')])
     expectExit(await open(fault, 512), 1, 'ERROR: could not read');
 });
@@ -82,7 +82,7 @@ test.for(['cat', 'gzip'])(
       );
     expectExit(await open(':'), 0, 'intact');
     expectExit(await open('truncate -s 102400 backup'), 78, 'is truncated');
-    const readers = ['sha256sum', 'hash_stream', 'stream_snapshot', 'get_backup_format'];
+    const readers = ['sha256sum', 'sha256_of_stdin', 'stream_snapshot', 'get_backup_format'];
     for (const reader of encoder === 'gzip' ? [...readers, 'decode_backup'] : readers)
       expectExit(await open(kill(reader)), 1, 'ERROR: could not read');
 
@@ -106,7 +106,7 @@ test.for([
   const result = await call(
     'check',
     `head -c 4096 /dev/zero >"$SCRATCH/backup.db"; ${fail('timeout', status, words)}
-    open_snapshot "$SCRATCH/backup.db" "$SCRATCH"`,
+    open_bare_snapshot "$SCRATCH/backup.db" "$SCRATCH"`,
   );
   expectExit(result, expected, message);
 });
@@ -170,7 +170,7 @@ test('a damaged file is found whatever its name says', async () => {
   const result = await call(
     'check',
     `cd "$SCRATCH"; echo a >'permission denied'; sha256sum 'permission denied' >sums; echo b >'permission denied'
-    has_listed_checksums . sums || echo damaged`,
+    has_matching_checksums . sums || echo damaged`,
   );
   expectExit(result, 0, 'damaged');
 });

@@ -198,7 +198,11 @@ export async function startHost(orchestrator: Site['orchestrator'] = 'swarm') {
     call(name: string, functionName: string, typed = '') {
       const preflight = 'preflight() { require_restored_cluster; }';
       return name === 'check'
-        ? launch(name, `${preflight}; present_plan() { ${functionName}; exit 0; }`, []).result
+        ? launch(
+            name,
+            `${preflight}; make_and_show_restore_plan() { ${functionName}; exit 0; }`,
+            [],
+          ).result
         : launch(name, `${preflight}; apply() { ${functionName}; }`, ['--apply'], typed).result;
     },
   };

@@ -320,7 +320,11 @@ test('drops nothing while the registry that an update or a rebuild needs is sile
   storeCertificates(cluster);
   cluster.registryStatus = 500;
   cluster.docker['service ls --filter label=pgedge.database.id=db1'] = 'example.com/postgres:18';
-  expectExit(await remove('--rebuild', 'db1=n1'), 75, 'could be dropped, but not added again');
+  expectExit(
+    await remove('--rebuild', 'db1=n1'),
+    75,
+    'could not be added again after it is dropped',
+  );
   const orchestrator_opts = { swarm: { image: 'example.com/own:1' } };
   cluster.database.spec = { ...cluster.database.spec, orchestrator_opts };
   expectExit(

@@ -52,7 +52,7 @@ expect_exit() {
   expect_equal "${expected}" "$?" "${description}"
 }
 
-get_checksums() (cd "${DATA}" && find . -path ./plan-recovery -prune -o -type f -print0 | sort -z | xargs -0 sha256sum)
+list_file_checksums() (cd "${DATA}" && find . -path ./plan-recovery -prune -o -type f -print0 | sort -z | xargs -0 sha256sum)
 
 get_rehearsal_result() { sed -n 's/^result //p' "${DATA}/plan-recovery/rehearsal"; }
 
@@ -119,7 +119,7 @@ lose_quorum() {
 
 test_recovery() {
   local original
-  original=$(get_checksums)
+  original=$(list_file_checksums)
   expect_exit 3 'the dry run of phase 1 passes' "${prepare}"
   expect_text '--fenced host-2,host-3'
   expect_exit 78 'phase 1 refuses without fencing' "${prepare}" --apply
@@ -127,10 +127,10 @@ test_recovery() {
     "${WORK}/outdated/host-1/1-prepare.sh" --apply --fenced host-2,host-9
   expect_text 'host-3 is a server of this cluster'
   expect_exit 0 'phase 1' "${prepare}" --apply "${fenced[@]}"
-  expect_text 'Retrying on the copy without'
+  expect_text 'Retrying on the copied data without the Raft snapshot'
   expect_equal 'swarm init --force-new-cluster --advertise-addr 192.168.104.1' "$(<"${WORK}/swarm/init")" \
     'the Swarm is revived on the address that the machine has'
-  expect_equal "${original}" "$(get_checksums)" 'phase 1 leaves the data untouched'
+  expect_equal "${original}" "$(list_file_checksums)" 'phase 1 leaves the data untouched'
   expect_exit 0 'phase 1 again' "${prepare}" --apply "${fenced[@]}"
   expect_exit 0 'phase 2' "${restore}" --apply
   expect_exit 0 'phase 2 again' "${restore}" --apply
@@ -143,7 +143,7 @@ test_recovery() {
   expect_restored_data 40
   kill_members 1
   expect_exit 0 'rollback' "${undo}" --host host-1 --apply
-  expect_equal "${original}" "$(get_checksums)" 'the rollback restores every byte'
+  expect_equal "${original}" "$(list_file_checksums)" 'the rollback restores every byte'
 }
 
 test_returning_members() {

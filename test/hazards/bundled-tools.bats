@@ -47,7 +47,7 @@ setup() {
 }
 
 @test "the tools are hashed again if their change times cannot be read" {
-  sed -i "s/describe_file '%p %D/false &/" "${GENERATED}/${three}/"*.sh
+  sed -i "s/get_file_attributes '%p %D/false &/" "${GENERATED}/${three}/"*.sh
   sed -i '/\.sh$/d' "${GENERATED}/${three}/SHA256SUMS"
   recover host-1 --status --verbose
   assert_ended 3

@@ -209,7 +209,7 @@ finish_recovery() {
   lose_quorum
   recovered host-1 'Log in to host-2' "${fenced[@]}" --no-partition
   recovered host-2 'Log in to host-3'
-  assert_output --partial 'had applied some last changes of other nodes'
+  assert_output --partial 'had applied recent commits of other nodes'
   refute_output --partial 'had commits'
   assert_equal "$(get_rows host-2 'pgdata.set-aside-*')" '0 1 2'
 }

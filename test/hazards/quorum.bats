@@ -240,7 +240,7 @@ assert_leader_found() {
 @test "phase 1 stops nothing if quorum returns while it saves the snapshot" {
   build_world "${three}"
   fault 'etcdutl snapshot restore*' run 'put host/host-1/cp intact' 1
-  fails 78 'host-1 has a leader again: quorum is not lost' "${prepare}" "${fenced[@]}"
+  fails 78 'host-1 has an etcd leader again: quorum is not lost' "${prepare}" "${fenced[@]}"
   assert_not_ran 'M host-1 docker'
 }
 
@@ -267,6 +267,6 @@ assert_leader_found() {
   build_world "${three}"
   stop_container host-1
   fault 'etcdutl snapshot restore*' run 'put host/host-1/cp intact' 1
-  fails 78 'host-1 has a leader again: quorum is not lost' "${prepare}" "${fenced[@]}"
+  fails 78 'host-1 has an etcd leader again: quorum is not lost' "${prepare}" "${fenced[@]}"
   assert_not_ran 'M host-1 docker'
 }

@@ -5,7 +5,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { loadTemplates } from '../../compiler/emit/templates.ts';
-import { emitTriage } from '../../compiler/emit/triage.ts';
+import { emitTriageAndMonitoring } from '../../compiler/emit/triage.ts';
 import { parseInventory } from '../../compiler/inventory/parse.ts';
 import { sha256 } from '../../compiler/io/sha256.ts';
 import { buildPlan } from '../../compiler/plan/build.ts';
@@ -73,5 +73,5 @@ const variants = {
   }),
 };
 for (const [variant, plan] of Object.entries(variants)) {
-  for (const { path, text } of emitTriage(plan, templates)) write(variant, path, text);
+  for (const { path, text } of emitTriageAndMonitoring(plan, templates)) write(variant, path, text);
 }

@@ -241,7 +241,7 @@ expect_text 'does not respond on the ports in the inventory'
 rm -- "${WORK}/swarm/pid"
 touch "${WORK}/swarm/hangs"
 expect_status 3 'a stopped member, while Docker hangs' --limit 6
-expect_text 'NOTE     the local member is stopped'
+expect_text 'NOTE     the local etcd member is stopped'
 expect_text 'UNKNOWN  timed out verifying that Docker'
 check 'no probe is left running' test -z "$(pgrep -f '^sleep 60')"
 rm -- "${WORK}/swarm/hangs"

@@ -269,7 +269,7 @@ END
   assert_status_line 0 'voters healthy'
   assert_metric stack_stale_nodes
   printf '%s\n' abc defg >"${root}/docker-node"
-  assert_status_line 1 'pins nodes that no longer exist \(def\)'
+  assert_status_line 1 'pins services to Swarm nodes that no longer exist \(def\)'
   assert_metric stack_stale_nodes 1
   ln -s /bin/false "${root}/bin/sort"
   assert_status_line 3 'could not read the stack file'

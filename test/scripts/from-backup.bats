@@ -56,7 +56,7 @@ back_up_and_lose_quorum() {
   recovered host-1 'Log in to host-2' "${fenced[@]}" --from root/host-1.tar
   applied "${three}/rollback.sh@host-1" --drop-writes-since-restore
   assert_line --partial 'This machine has no data of the old cluster'
-  assert_line --regexp 'Then start its servers: docker service scale --detach [^ ]+host-2=1 [^ ]+host-3=1$'
+  assert_line --regexp 'Then start the servers of the old cluster: docker service scale --detach [^ ]+host-2=1 [^ ]+host-3=1$'
   assert [ -s "$(run_dir host-1)/undone/installed-generated.config.json" ]
   refute [ -e "$(here certificates)" ]
   refused 78 'contains no Control Plane data' "${prepare}" "${fenced[@]}"
@@ -69,7 +69,7 @@ back_up_and_lose_quorum() {
   applied "${prepare}" "${fenced[@]}" --from /root/host-1.tar
   applied "${restore}"
   applied "${undo}"
-  assert_line --partial 'Then start its servers'
+  assert_line --partial 'Then start the servers of the old cluster'
   assert_same_data_tree host-1
 }
 

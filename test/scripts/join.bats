@@ -171,7 +171,7 @@ clients='guide-rejoin/host-1/7-start-clients.sh'
   clear_journal
   run_function "${clients}" "${confirmed}; start_client_service host-4"
   assert_ended 75
-  assert_output --partial 'changed since you confirmed: host-4 takes the place of its former node'
+  assert_output --partial 'changed since you confirmed: host-4 joins as a new node, which replaces its former node'
   assert_not_ran 'docker (node rm|service update)'
 }
 

@@ -82,7 +82,7 @@ salvage_fails() {
   touch "$(here "${raft_snapshot}")"
   fault 'etcd --data-dir*' fail '2 panic: failed to recover v3 backend from snapshot' 1
   applied "${prepare}" "${fenced[@]}"
-  assert_output --partial 'Retrying on the copy without'
+  assert_output --partial 'Retrying on the copied data without the Raft snapshot'
   assert [ -e "$(here "${raft_snapshot}")" ]
 }
 

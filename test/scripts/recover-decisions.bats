@@ -31,7 +31,7 @@ print_decision() {
   HAS_CREDENTIALS='yes' LACKS_INSTANCES='no' FINISHED_PHASES='' DOWN_HOSTS='' NEEDS_FORCE_NEW_CLUSTER='no' WAITING_CLIENTS=''
   CLIENTS_WITHOUT_OLD_DATA='' RECORDS='{}' IS_ANNOUNCED='yes' IS_API_DOWN='no' INCIDENT='open' REQUESTS=''
   CREDENTIAL_DAMAGE='' IS_ETCD_UNREAD='no' IS_JOIN_UNFINISHED='no' HELD_SCOPES='' SERVERS_TO_SET_UP=''
-  choose_scripts
+  choose_recovery_host_and_scripts
   while [[ -n "${last}" && "${last}" != "${role:-}" && "${last}" != "${role:-}:${target:-}" ]]; do
     read -r _ role _ target _ <<<"${SCRIPTS[POSITION++]}"
   done

@@ -144,7 +144,7 @@ type_in_terminal() {
   run_recover host-2 --replace host-3
   assert_refuses 64 'only on the recovery host'
   run_recover host-1 --recovery-host host-2
-  assert_refuses 64 'this bundle recovers on host-1'
+  assert_refuses 64 'this bundle can recover only on host-1'
   assert [ ! -e "${copy}/calls" ]
   run sh "${copy}/recover.sh" --help
   assert_ended 0

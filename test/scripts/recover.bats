@@ -255,7 +255,7 @@ load case
   build_world pinned host-2
   bundle='pinned'
   recover host-2 --yes --recovery-host host-1
-  assert_refuses 64 'this bundle recovers on host-2'
+  assert_refuses 64 'this bundle can recover only on host-2'
   recovered host-2 'Log in to host-1' --fenced host-1,host-3
   recovered host-1 'Log in to host-3'
   replace_machine host-3

@@ -83,7 +83,7 @@ edit_plan() {
   edit_plan '.facts.bundle = "acme-host-1-000000000000"'
   refused_with 78 'was made with another bundle' "${prepare}" --plan "${saved}" "${fenced[@]}"
   edit_plan '.facts.host = "host-2"'
-  refused_with 78 'is a plan for host-2, not host-1' "${prepare}" --plan "${saved}" "${fenced[@]}"
+  refused_with 78 'is a restore plan for host-2, not host-1' "${prepare}" --plan "${saved}" "${fenced[@]}"
 }
 
 @test "a plan is accepted after a mail program or an editor has reformatted it" {
@@ -129,7 +129,7 @@ edit_plan() {
   assert_line --index -1 --partial 'A restore plan covers only phases 1 to 4. Next: host-1/5-remove.sh'
   assert_not_ran 'DELETE'
   recover host-1 --save-plan "${saved}"
-  assert_refuses 78 'No plan was saved'
+  assert_refuses 78 'No restore plan was saved'
 }
 
 @test "a saved plan that can no longer be finished leads to a new one" {

@@ -5,7 +5,7 @@ import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { z } from 'zod';
 import { Finding } from '../../compiler/drill/invariants.ts';
-import { listWorld, readHost, readWorld } from '../../compiler/drill/world.ts';
+import { listSimulationDirectory, readHost, readWorld } from '../../compiler/drill/world.ts';
 import { restorePlanSchema } from '../../compiler/plan/restore-plan.ts';
 import { databaseFacts, heldNode, holdAnswers, promotionRecord } from '../databases/facts.ts';
 
@@ -38,15 +38,15 @@ export function checkFacts(directory: string): void {
     }
     rmSync(file);
   }
-  for (const host of listWorld('disk')) {
+  for (const host of listSimulationDirectory('disk')) {
     const state = `disk/${host}${readHost(host, 'data')}/plan-recovery`;
-    for (const plan of listWorld(state).map((name) =>
+    for (const plan of listSimulationDirectory(state).map((name) =>
       readWorld(`${state}/${name}/restore-plan.json`),
     ))
       if (plan !== '')
         requireValid(restorePlanSchema, `a restore plan on ${host}`, JSON.parse(plan));
   }
   const keys = `state/keys/${readWorld('state/current') || 'old'}`;
-  for (const key of listWorld(keys).filter((each) => each.includes('%promotions%')))
+  for (const key of listSimulationDirectory(keys).filter((each) => each.includes('%promotions%')))
     requireValid(promotionRecord, key, JSON.parse(readWorld(`${keys}/${key}`)));
 }

@@ -3,11 +3,16 @@
 import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { causeIncident, prepareCluster } from '../../compiler/drill/incident.ts';
-import { changeWorld, connectWorld, runOnHost, writeWorld } from '../../compiler/drill/world.ts';
-import { emitRecover } from '../../compiler/emit/scripts/recover.ts';
+import {
+  changeWorld,
+  connectSimulation,
+  runOnHost,
+  writeSimulationFile,
+} from '../../compiler/drill/world.ts';
+import { emitRecoverScript } from '../../compiler/emit/scripts/recover.ts';
 import { createScriptEmitter } from '../../compiler/emit/scripts/script.ts';
 import { loadTemplates, type Templates } from '../../compiler/emit/templates.ts';
-import { emitTriage } from '../../compiler/emit/triage.ts';
+import { emitTriageAndMonitoring } from '../../compiler/emit/triage.ts';
 import { parseInventory } from '../../compiler/inventory/parse.ts';
 import { serializePlan } from '../../compiler/pipeline/assemble.ts';
 import { buildPlan } from '../../compiler/plan/build.ts';
@@ -17,7 +22,7 @@ import { createInventory, type Scenario } from './scenario.ts';
 
 const { WORLD_SHARED: shared = '' } = process.env;
 if (shared === '') throw new Error('Start the simulation with test/simulation/run.sh.');
-connectWorld({ root: join(shared, 'world'), command: ['env'] });
+connectSimulation({ root: join(shared, 'world'), command: ['env'] });
 
 /** Every machine sees this directory at the same path. */
 export const sharedDirectory = shared;
@@ -43,8 +48,8 @@ function compileBundle(text: string) {
   return [
     { path: 'plan.json', text: serializePlan(plan) },
     { path: 'inventory.json', text },
-    emitRecover(plan, templates),
-    ...emitTriage(plan, templates),
+    emitRecoverScript(plan, templates),
+    ...emitTriageAndMonitoring(plan, templates),
     ...plan.scripts.map(createScriptEmitter(plan, templates).emit),
   ];
 }
@@ -91,15 +96,18 @@ export function stageIncident(scenario: Scenario): void {
   changeWorld(
     `WORLD_VARIANT='${scenario.hasDatabase ? '' : 'no database'}'; build_cluster <(jq '.recovery.host = "${firstHost}"' ${plan}); write_to_clusters`,
   );
-  for (const [name, value] of Object.entries(site)) writeWorld(`state/${name}`, value);
+  for (const [name, value] of Object.entries(site)) writeSimulationFile(`state/${name}`, value);
   prepareCluster(scenario);
   takePrecautions(scenario);
   causeIncident(scenario);
 
-  writeWorld('count', '0');
-  writeWorld('oversleep', '');
+  writeSimulationFile('count', '0');
+  writeSimulationFile('oversleep', '');
   for (const { kind, change, target, seconds } of faults) {
-    writeWorld(`before-change-${change}`, `load simulation; inject ${kind} ${target} ${seconds}`);
+    writeSimulationFile(
+      `before-change-${change}`,
+      `load simulation; inject ${kind} ${target} ${seconds}`,
+    );
   }
 }
 
@@ -124,5 +132,5 @@ function takePrecautions(scenario: Scenario): void {
     if (mode === 'server' && (outcome === 'alive' || outcome === 'returning'))
       apply(id, 'install-timer');
   }
-  writeWorld('state/start-guard', 'installed');
+  writeSimulationFile('state/start-guard', 'installed');
 }

@@ -1,13 +1,13 @@
 // Plays one seed: the operator runs commands and faults strike, until the recovery ends or an invariant breaks.
 
 import {
+  checkLostWritesWereReported,
   checkNoSafetyViolation,
+  checkNoSecretLeaked,
+  checkNoShellErrors,
   checkNoWorkRemains,
-  checkQuorumReturned,
+  checkOldClusterHasLeader,
   checkRefusalChangedNothing,
-  checkSecrets,
-  checkShellErrors,
-  checkWrites,
   Finding,
   findReportedLosses,
 } from '../../compiler/drill/invariants.ts';
@@ -25,14 +25,14 @@ import {
 import { followPromotionAdvice } from '../../compiler/drill/operator/promotion-advice.ts';
 import { getClosingLine } from '../../compiler/drill/operator/rules.ts';
 import {
+  checkLostRowsWereReported,
   checkOkMeansEqualRows,
-  checkRows,
   startTrackingRows,
   trackRowWarnings,
 } from '../../compiler/drill/rows.ts';
 import {
   changeWorld,
-  listWorld,
+  listSimulationDirectory,
   type Result,
   readAndClearLines,
   runOnHost,
@@ -93,7 +93,9 @@ export async function simulate(scenario: Scenario, print: (text: string) => void
   async function runAndCheck(step: Step, isAstray: boolean): Promise<Result> {
     const commandLine = formatCommand(scenario, notes, step);
     changeWorld(`visit ${step.host}; tick 15; write_to_clusters`);
-    const wasStalled = listWorld('pending').some((event) => event.startsWith('resume@'));
+    const wasStalled = listSimulationDirectory('pending').some((event) =>
+      event.startsWith('resume@'),
+    );
     for (const event of person?.rebootUnasked(step) ?? []) print(`FAULT ${event}`);
     await watcher?.askEveryHost(print);
     const result = await type(step, isAstray);
@@ -105,8 +107,8 @@ export async function simulate(scenario: Scenario, print: (text: string) => void
 
     const isPlain = step.script === 'recover.sh' && step.options.length === 0;
     watcher?.checkRun(step.host, result, disturbances.length === 0, isPlain);
-    checkSecrets(result);
-    checkShellErrors(result.output);
+    checkNoSecretLeaked(result);
+    checkNoShellErrors(result.output);
     checkRefusalChangedNothing(result);
     checkOkMeansEqualRows(result);
     checkFacts(bundlesDirectory);
@@ -138,9 +140,9 @@ export async function simulate(scenario: Scenario, print: (text: string) => void
   changeWorld('settle_events');
   checkNoSafetyViolation(false);
   if (ending === 'finished') checkNoWorkRemains(scenario, notes.recoveryHost);
-  else checkQuorumReturned(scenario);
-  if (ending === 'finished') checkRows(ledger);
-  checkWrites(scenario, reportedLosses);
+  else checkOldClusterHasLeader(scenario);
+  if (ending === 'finished') checkLostRowsWereReported(ledger);
+  checkLostWritesWereReported(scenario, reportedLosses);
   if (ending === 'finished') await confirmFinished(type, last);
   return ending;
 }

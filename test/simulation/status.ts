@@ -1,8 +1,13 @@
 // `recover.sh --status` gives the same next step on every running host, and that is what recover.sh then does.
 
-import { checkShellErrors, Finding } from '../../compiler/drill/invariants.ts';
+import { checkNoShellErrors, Finding } from '../../compiler/drill/invariants.ts';
 import { getClosingLine } from '../../compiler/drill/operator/rules.ts';
-import { listWorld, type Result, readHost, runOnTerminal } from '../../compiler/drill/world.ts';
+import {
+  listSimulationDirectory,
+  type Result,
+  readHost,
+  runOnTerminal,
+} from '../../compiler/drill/world.ts';
 import { listOldClusterHosts } from './old-quorum.ts';
 
 interface Status extends Result {
@@ -32,7 +37,7 @@ async function askForStatus(host: string, commandLine: string): Promise<Status> 
   });
   const { status, output, calls } = result;
   const fail = (fault: string) => new Finding(`--status on ${host} ${fault}: ${output}`);
-  checkShellErrors(output);
+  checkNoShellErrors(output);
   if (calls.some(({ isChange }) => isChange)) throw fail('changes something');
   if (/dry run$/mu.test(output)) throw fail('prints a dry run');
   if (/^ERROR/mu.test(output) && ![69, 75].includes(status)) throw fail('reports an error');
@@ -41,7 +46,7 @@ async function askForStatus(host: string, commandLine: string): Promise<Status> 
 }
 
 const listRecoveryFiles = (host: string, folder = '') =>
-  listWorld(`disk/${host}${readHost(host, 'data')}/plan-recovery/${folder}`);
+  listSimulationDirectory(`disk/${host}${readHost(host, 'data')}/plan-recovery/${folder}`);
 
 /** Holds what one host says against the world. */
 function checkStory({ host, output, next }: Status, hosts: readonly string[]): void {

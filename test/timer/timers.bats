@@ -51,7 +51,7 @@ get_property() { systemctl show --value --property "$2" "${unit}@$1"; }
     [[ "$(kept) $(get_property snapshot MainPID) $(get_property rehearse MainPID)" != '1 2 3 0 0' ]] || break
     sleep 0.3
   done
-  assert_equal "$(kept) $(get_record rehearsal result)" '1 2 3 passed'
+  assert_equal "$(kept) $(get_etcd_value rehearsal result)" '1 2 3 passed'
   assert_equal "$(get_property snapshot Result) $(get_property rehearse Result)" 'success success'
 
   stop_control_plane

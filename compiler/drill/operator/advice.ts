@@ -222,11 +222,11 @@ const fixes: readonly (readonly [RegExp, Remedy])[] = [
     ({ notes, later }) => (later.length > 0 ? [] : [createRecoverStep(notes.recoveryHost)]),
   ],
   [
-    /Fix: (?:finish it: |make sure that nobody is, then )?run (\S+\/[1-4]-\w+\.sh|rollback\.sh) (?:again|first)/u,
+    /Fix: (?:finish it: |make sure that nobody else is recovering that host, then )?run (\S+\/[1-4]-\w+\.sh|rollback\.sh) (?:again|first)/u,
     runScriptThenRetry,
   ],
   [
-    /Fix: (?:start it if it is stopped \(|.* it cannot start: )?((?:docker service|docker kill|systemctl stop|rm -f) .*?)\)?, then run this/u,
+    /Fix: (?:start the Control Plane if it is stopped \(|.* it cannot start: )?((?:docker service|docker kill|systemctl stop|rm -f) .*?)\)?, then run this/u,
     (situation, typed) => {
       runOnCurrentHost(situation, typed);
       return waitAndRetry();
@@ -321,7 +321,8 @@ const fixes: readonly (readonly [RegExp, Remedy])[] = [
 /** Lists the rules by which the scripted operator reacts to a script's output, in order of priority. */
 export function listRules(notes: Notes): readonly Rule[] {
   const noteMoves: Rule = ({ output }) => {
-    const [, moved] = /^On any other host, add: --moved (\S+)/mu.exec(output) ?? [];
+    const [, moved] =
+      /^When you run recover.sh on any other host, add: --moved (\S+)/mu.exec(output) ?? [];
     if (moved !== undefined) notes.moved = moved;
     return undefined;
   };

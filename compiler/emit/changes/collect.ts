@@ -128,12 +128,10 @@ export function readCondition({ text }: Comment): readonly Condition[] {
 }
 
 function addDeclaredConditions(path: Path, comments: readonly Comment[]): Path {
-  const added = comments
-    .flatMap(readCondition)
-    .map(({ text, isRare }) => ({
-      text: expandVariablesInComment(text, path.scope) ?? text,
-      isRare,
-    }));
+  const added = comments.flatMap(readCondition).map(({ text, isRare }) => ({
+    text: expandVariablesInComment(text, path.scope) ?? text,
+    isRare,
+  }));
   return added.length === 0 ? path : { ...path, conditions: [...path.conditions, ...added] };
 }
 

@@ -151,7 +151,7 @@ export function declareConstants(constants: Constants, used: ReadonlySet<string>
 /**
  * Returns `readonly` for a constant, or `declare` if a script may change the value:
  * - set_host_address changes the addresses of a host that has moved.
- * - use_plan_id_of_current_recovery changes PLAN.
+ * - use_bundle_id_of_current_recovery changes PLAN.
  * - Command-line options change IRREVERSIBLE and REJOIN_ADVICE.
  */
 function getDeclarationKeyword(name: string): string {

@@ -1,6 +1,6 @@
 // The linker: finds the library functions and constants that a template uses, so that its script needs no other file.
 
-import { findReferences, parseFunctions, selectFunctions } from '../../bash/functions.ts';
+import { findReferences, parseFunctions, selectReachableFunctions } from '../../bash/functions.ts';
 import type { Plan } from '../../plan/ir.ts';
 import { memoize } from '../../text/memoize.ts';
 import { type ChangingFunctions, findFunctionsWithChanges } from '../changes/collect.ts';
@@ -41,7 +41,7 @@ const getDependencyResolver = memoize((librarySource) => {
   return memoize((source): Dependencies => {
     const own = new Set(parseFunctions(source).map(({ name }) => name));
     const references = findReferences(source);
-    const reached = selectFunctions(
+    const reached = selectReachableFunctions(
       library.map(({ definition }) => definition).filter(({ name }) => !own.has(name)),
       references.words,
     );

@@ -24,7 +24,7 @@ export function arrangeChapters(
   const [applied, checked] = [listUsualCalls('apply'), listUsualCalls('preflight')];
   const usual = new Set([
     ...checked,
-    ...listUsualCalls('present_plan'),
+    ...listUsualCalls('make_and_show_restore_plan'),
     ...listUsualCalls(removeFunctions(source, own)),
   ]);
 

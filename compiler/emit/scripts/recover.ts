@@ -28,7 +28,7 @@ const rolesToRun: readonly Role[] = [
   'verify',
 ];
 
-export function emitRecover(plan: Plan, templates: Templates): EmittedFile {
+export function emitRecoverScript(plan: Plan, templates: Templates): EmittedFile {
   const { orchestrator } = plan.cluster;
   const optionsOf = listOptionsByScript(buildPlanView(plan));
   const groups = groupRecoverOptions(optionsOf);

@@ -205,5 +205,5 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: 'The stack file on {{ $labels.host }} pins nodes that no longer exist. Deploying it can lose quorum'
+          summary: 'The stack file on {{ $labels.host }} pins services to Swarm nodes that no longer exist. Deploying it can lose quorum'
           runbook_url: manual/afterwards.html

@@ -41,8 +41,8 @@ readonly HOUR=3600 DAY=86400
 readonly BACKUP_MAX_AGE=$((48 * HOUR))
 readonly OK=0 WARNING=1 CRITICAL=2 UNKNOWN=3
 
-# watch.sh uses neither jq nor the etcd tools. It would have to verify the checksums of the bundle's copies of those
-# tools on every run, which is too costly once a minute.
+# watch.sh uses neither jq nor the etcd tools. The bundle's copies of those tools must be checksummed before each use,
+# and doing that every minute would be too costly.
 main() {
   case "$*" in
     '' | --metrics) ;;
@@ -53,13 +53,13 @@ main() {
     *) exit_unknown "unknown argument $*. See watch.sh --help" ;;
   esac
   enter_own_data_dir
-  load_cluster_state
+  load_etcd_member_health
   check_quorum
   check_membership
   export_cluster_identity
   export_bundle_digest
-  check_storage
-  check_recovery
+  check_etcd_alarms_and_quota
+  check_for_unfinished_recovery
   check_blocked_promotions
   check_nodes_closed_to_clients
   check_etcd_certificates
@@ -91,12 +91,14 @@ main() {
 # == watch/report.sh
 # Collecting and printing the results of watch.sh.
 
+# Ends watch.sh with the Nagios status UNKNOWN, and prints the reason.
 exit_unknown() {
   local message="$1"
   echo "UNKNOWN: ${message}"
   exit "${UNKNOWN}"
 }
 
+# Adds a message to watch.sh's status line, under a Nagios status such as OK or WARNING.
 add_check_result() {
   local status="$1" message="$2"
   MESSAGES[status]+="${message}; "
@@ -146,6 +148,7 @@ print_status_line() {
   exit "${worst}"
 }
 
+# Prints a number with its noun, such as "1 day" or "3 days".
 format_count() {
   local count="$1" noun="$2"
   if ((count == 1)); then
@@ -158,8 +161,8 @@ format_count() {
 # == watch/host.sh
 # The checks of watch.sh on the local host: bundle, certificates, backups, recoveries and service configuration.
 
-# Finds out which host this is, sets HOST, and changes to its data directory. The Control Plane's generated.config.json
-# in that directory names the host's etcd user, which is host-ID.
+# Finds out which host this is, sets HOST, and changes to its data directory. The host is recognized by its etcd user
+# name, "host-" plus its ID, in the Control Plane's generated.config.json.
 enter_own_data_dir() {
   local row host data_dir config
   for row in "${ENDPOINTS[@]}"; do
@@ -175,7 +178,7 @@ enter_own_data_dir() {
 }
 
 # Exports the digest of the bundle that this script came from, so that Prometheus can compare the servers. An unknown
-# digest is no cause for a warning, because this script may have been copied out of its bundle as a Nagios plugin.
+# digest causes no warning, because this script may have been copied elsewhere to serve as a Nagios plugin.
 export_bundle_digest() {
   local digest
   digest=$(get_bundle_digest) || digest='unknown'
@@ -205,7 +208,7 @@ get_earliest_expiry() {
 }
 
 # Checks when the given certificate files expire. The result is a warning within 30 days, and critical within 7.
-check_expiry() {
+check_certificate_expiry() {
   local kind="$1" metric="$2" expiry days remaining
   shift 2
   if ! expiry=$(get_earliest_expiry "$@"); then
@@ -224,7 +227,7 @@ check_expiry() {
 }
 
 check_etcd_certificates() {
-  check_expiry etcd certificate certificates/*.crt
+  check_certificate_expiry etcd certificate certificates/*.crt
 }
 
 # Prints a field of a status file in plan-recovery/, where backups and rehearsals record their last result.
@@ -242,7 +245,7 @@ get_status_field() {
 
 # Warns if an event, such as the last backup, is missing or too old. A timestamp in the future also causes a warning,
 # because it would keep looking recent.
-check_age() {
+check_event_is_recent() {
   local subject="$1" metric="$2" timestamp="$3" max_age="$4" age elapsed
   if [[ ! "${timestamp}" =~ ^[1-9][0-9]*$ ]]; then
     add_check_result "${WARNING}" "no ${subject} found"
@@ -262,6 +265,7 @@ check_age() {
   add_check_result "$((age >= max_age ? WARNING : OK))" "last ${subject} ${elapsed} ago"
 }
 
+# Warns if this host's last backup is missing, incomplete or too old.
 check_backup() {
   local file candidate timestamp='' completeness='no' problem='the last backup is incomplete: see plan-recovery/log'
   if ! is_file_system_responding plan-recovery/snapshots; then
@@ -286,7 +290,7 @@ check_backup() {
     add_boolean_metric backup_complete "${completeness}" yes 'Whether the last backup holds everything that a restore needs.' \
       "${problem}"
   fi
-  check_age backup snapshot "${timestamp}" "${BACKUP_MAX_AGE}"
+  check_event_is_recent backup snapshot "${timestamp}" "${BACKUP_MAX_AGE}"
 }
 
 # Checks the age of the last off-host copy of the backup. The time comes from plan-recovery/off-host-copy. If other
@@ -294,7 +298,7 @@ check_backup() {
 check_off_host_copy() {
   local timestamp
   if timestamp=$(get_status_field off-host-copy time); then
-    check_age 'off-host copy' off_host_copy "${timestamp}" "${BACKUP_MAX_AGE}"
+    check_event_is_recent 'off-host copy' off_host_copy "${timestamp}" "${BACKUP_MAX_AGE}"
   else
     add_check_result "${WARNING}" 'no off-host copy found, so losing every server loses everything'
   fi
@@ -321,7 +325,7 @@ check_blocked_promotions() {
 
 # Warns about an unfinished recovery. Until it is finished, servers may be missing from the cluster. They may also still
 # have old etcd data, and then only the start guard keeps them from starting.
-check_recovery() {
+check_for_unfinished_recovery() {
   local directory state='none' unfinished=0
   directory=$(get_current_recovery_dir plan-recovery)
   if [[ -n "${directory}" ]]; then state=$(get_recovery_state "${directory}"); fi
@@ -352,10 +356,11 @@ check_nodes_closed_to_clients() {
   fi
 }
 
+# Warns if the last rehearsal on this host has failed, or if there has been none for 14 days.
 check_rehearsal() {
   local timestamp result
   timestamp=$(get_status_field rehearsal time)
-  check_age rehearsal rehearsal "${timestamp}" "$((14 * DAY))"
+  check_event_is_recent rehearsal rehearsal "${timestamp}" "$((14 * DAY))"
   if [[ -z "${timestamp}" ]]; then return 0; fi
   result=$(get_status_field rehearsal result)
   add_boolean_metric rehearsal_success "${result}" passed 'Whether the last rehearsal on this host passed.' 'the last rehearsal failed'
@@ -390,7 +395,7 @@ check_stack_node_constraints() {
   add_metric stack_stale_nodes "${#stale[@]}" 'Number of node IDs in the stack file that are not in the Swarm.'
   if ((${#stale[@]} > 0)); then
     if [[ -f "${stack_file}.corrected" ]]; then fix="replace it with ${stack_file}.corrected"; fi
-    add_check_result "${WARNING}" "${stack_file} pins nodes that no longer exist (${stale[*]}): ${fix} before the next deploy"
+    add_check_result "${WARNING}" "${stack_file} pins services to Swarm nodes that no longer exist (${stale[*]}): ${fix} before the next deploy"
   fi
 }
 
@@ -422,10 +427,11 @@ probe_health() {
   esac
 }
 
-# Prints the host, health, client URL and peer URL of every server address. Each member is probed directly, because
+# Prints a line HOST HEALTH CLIENT_URL PEER_URL for each address of each server. Each member is probed directly, because
 # the other members still report it as active for minutes after it has lost power.
 probe_all_members() { query_each_in_parallel "${!ENDPOINTS[*]}" probe_endpoint; }
 
+# Probes the etcd member at one entry of ENDPOINTS, and prints HOST HEALTH CLIENT_URL PEER_URL.
 probe_endpoint() {
   local index="$1"
   local host mode client_url peer_url state
@@ -437,7 +443,7 @@ probe_endpoint() {
 # Probes the etcd members, and sets HEALTH, VOTERS, UNKNOWN_MEMBERS and HEALTHY_URL (a healthy member's client URL).
 # Asks the local member first if it is healthy, because in a split brain the other members may belong to another
 # cluster. LOCAL_CLUSTER_ID is set only if the local member has supplied the member list.
-load_cluster_state() {
+load_etcd_member_health() {
   local results host state client_url peer_url response members
   local -a local_peers=() healthy_peers=() other_peers=()
   local -A rank=([down]=0 [unknown]=1 ['no-leader']=2 [healthy]=3)
@@ -551,6 +557,7 @@ check_quorum() {
   fi
 }
 
+# Warns about etcd members that the inventory does not list as servers.
 check_membership() {
   if ((${#VOTERS[@]} == 0)); then return 0; fi # check_quorum has already reported the failure
   add_metric etcd_unknown_members "${#UNKNOWN_MEMBERS[@]}" 'Number of members that are not servers in this bundle.'
@@ -561,8 +568,8 @@ check_membership() {
 
 # Exports the local member's cluster ID and voting members, so that Prometheus can detect a split brain by comparing the
 # servers. This script cannot compare them itself, because the two clusters may be cut off from each other.
-# The ID alone is not enough, because --force-new-cluster keeps it, and so can a manual snapshot restore. A leader
-# election changes neither value. A member without a leader exports nothing, because it accepts no writes.
+# The ID alone is not enough, because it can survive --force-new-cluster or a manual snapshot restore. A leader election
+# changes neither value. A member without a leader exports nothing, because it accepts no writes.
 export_cluster_identity() {
   local IFS=','
   if [[ "${HEALTH["${HOST}"]:-}" != 'healthy' ]]; then return 0; fi
@@ -576,7 +583,7 @@ export_cluster_identity() {
 
 # Checks etcd's alarms and quota. During an alarm, etcd rejects writes but keeps its leader, so the quorum check would
 # not notice.
-check_storage() {
+check_etcd_alarms_and_quota() {
   local response alarm_help='Whether etcd has raised an alarm.' size quota percent
   if [[ -z "${HEALTHY_URL}" ]]; then return 0; fi # check_quorum has already reported the failure
   response=$(fetch_from_member "${HEALTHY_URL}/health?serializable=true")
@@ -613,8 +620,8 @@ check_storage() {
 # == bundle-digest.sh
 # Tells which bundle the backup and monitoring scripts came from. This also works for the copies that the timers run.
 
-# Prints the bundle's digest, which is the SHA-256 of its SHA256SUMS. Every host's archive has the same SHA256SUMS, and
-# the review ends with the same digest. Fails if the backup, rehearsal or monitoring script does not match SHA256SUMS,
+# Prints the bundle's digest, which is the SHA-256 of its SHA256SUMS. The digest is the same on every host, and also
+# appears at the end of REVIEW.html. Fails if the backup, rehearsal or monitoring script does not match SHA256SUMS,
 # because an edited or partly replaced set of scripts belongs to no bundle.
 get_bundle_digest() {
   local bundle="${SELF%/*}/.."
@@ -631,11 +638,11 @@ get_bundle_digest() {
 # own directory, $RUN_DIR. Phase 1 stores the restore plan there, and each job leaves a file when it has finished.
 
 # == progress.sh
-# Works out how far a recovery has come on this host, from the marker files in its directory. Several files can each
-# prove that a stage was reached, so deleting one by accident does not repeat the stage. The file names of earlier
-# releases are recognized too.
+# Works out how far a recovery has come on this host, from the marker files in the recovery's directory. Any one of
+# several files proves that a stage was reached. So a stage is not repeated if someone deletes a file by accident. The
+# file names of earlier releases are recognized too.
 
-# Succeeds if any of the given jobs (kinds of script, such as `verify`) has finished in a recovery's directory.
+# Succeeds if a recovery's directory shows that any of the given jobs has finished. A job is a script, such as `verify`.
 has_finished_job() {
   local directory="$1" job
   for job in "${@:2}"; do
@@ -701,20 +708,20 @@ get_recovery_stage() {
   fi
 }
 
-# Succeeds if phase 4 has allowed the Control Plane to start on this host, by creating the start guard's directory,
-# joined/RECOVERY_ID. Rejoining hosts create that directory too. So this also requires the file `source`, which only the
-# recovery host has.
+# Succeeds if phase 4 has allowed the Control Plane to start on this host. Phase 4 does so by creating the directory
+# joined/RECOVERY_ID for the start guard. Hosts that rejoin create that directory too. So this function also looks for
+# the marker file `source`, which only the recovery host has.
 has_allowed_restored_etcd_start() {
   local directory="$1"
   [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
 }
 
-# Prints the directory of the latest recovery under plan-recovery/, or nothing. Any bundle may have begun that recovery.
-# "Latest" goes by modification time, because recovery numbers restart at 1 on a rebuilt recovery host.
+# Prints the directory of the latest recovery under plan-recovery/, whichever bundle began it, or nothing. Recoveries
+# are compared by modification time, because their numbers restart at 1 on a rebuilt recovery host.
 get_current_recovery_dir() {
   local parent="$1"
   local directory current=''
-  for directory in "${parent}"/*-[0-9]*; do # the pattern skips snapshots/, which may be a hung mount
+  for directory in "${parent}"/*-[0-9]*; do # avoids snapshots/, which may be a network mount that hangs
     if [[ ! -e "${directory}/id" || -e "${directory}/superseded" ]]; then continue; fi
     if [[ -z "${current}" || "${directory}/id" -nt "${current}/id" ]]; then current="${directory}"; fi
   done
@@ -758,12 +765,12 @@ check_host_failure_tolerance() {
 
 check_database_failure_tolerance() {
   local database="$1" read_only="$2" last_copy="$3" off_host="$4" age="$5"
-  local label="database=\"${database}\"" help='Whether a repository is off the hosts of the database.'
+  local label="database=\"${database}\"" help='Whether the database has a pgBackRest repository outside its own hosts.'
   add_metric database_losses_to_read_only "${read_only}" 'Fewest hosts whose loss stops all writes.' "${label}"
   add_metric database_losses_to_last_copy "${last_copy}" 'Fewest hosts whose loss takes every instance.' "${label}"
   if [[ "${off_host}" == 'no' ]]; then
     add_metric database_off_host_repository 0 "${help}" "${label}"
-    if ((last_copy <= 1)); then add_check_result "${WARNING}" "database ${database} has one copy and no off-host repository"; fi
+    if ((last_copy <= 1)); then add_check_result "${WARNING}" "database ${database} has only one copy of its data and no off-host repository"; fi
     return
   elif [[ "${off_host}" == 'yes' ]]; then
     add_metric database_off_host_repository 1 "${help}" "${label}"
@@ -808,7 +815,7 @@ has_any_file() {
 }
 
 # == failures.sh
-# Error handling. A failed query must never be mistaken for the answer "no". So when a query fails, a function that
+# Error handling. A failed query must never be mistaken for the answer "no". After such a failure, a function that
 # prints a value returns an error, and a yes/no function aborts the script. Yes/no functions check the status of every
 # command themselves, because bash disables `set -e` inside a condition.
 
@@ -832,13 +839,13 @@ has_exit_status() {
 # Rule: the scripts use these functions in place of those three commands.
 
 # Prints attributes of a file, in a format of find -printf. Follows symbolic links.
-describe_file() {
+get_file_attributes() {
   local format="$1" files=("${@:2}")
   find -L "${files[@]}" -maxdepth 0 -printf "${format}\n"
 }
 
 # Prints the Unix time at which a file was last modified.
-get_modification_time() { describe_file %Ts "$1"; }
+get_modification_time() { get_file_attributes %Ts "$1"; }
 
 # == heartbeat.sh
 # Prints "Still working" whenever a script has printed nothing for a while, so that it does not appear to hang.
@@ -885,14 +892,14 @@ query_each_in_parallel() {
 
 # == network.sh
 
-# Prints the IP addresses of a host name or address. Prints nothing if the name is unknown, and also if no name server
-# answers. To test whether a host is up, use look_up_host, which tells those two cases apart.
+# Prints the IP addresses of a host name or address. Prints nothing if the name is unknown, or if no name server
+# answers. Before testing whether a host is up, use look_up_host instead, which exits if no name server answers.
 get_ip_addresses() {
   local address="$1"
   local entries not_found=2 timed_out=124
   if ! is_host_name "${address}"; then
     printf '%s\n' "${address}"
-  elif entries=$(call_resolver getent ahosts "${address}"); then
+  elif entries=$(run_with_short_dns_timeout getent ahosts "${address}"); then
     awk '!seen[$1]++ { print $1 }' <<<"${entries}"
   else
     has_exit_status "${not_found}" || has_exit_status "${timed_out}"
@@ -913,7 +920,7 @@ look_up_host() {
 
 # Runs a program that looks up a host name. The outage may have taken down a name server too, so the resolver is told to
 # try the next name server after 1 s instead of 5 s.
-call_resolver() {
+run_with_short_dns_timeout() {
   local seconds=$((${WAIT_FACTOR:-1} < 5 ? ${WAIT_FACTOR:-1} : 5))
   RES_OPTIONS="attempts:5 timeout:${seconds}" with_timeout 30 "$@"
 }
@@ -924,13 +931,13 @@ is_host_name() {
   [[ ! "${address}" =~ ^[0-9.]*$|: ]]
 }
 
-# Succeeds if the resolver says that a host name does not exist. getent fails in the same way when no name server
-# answers. So this tries to connect with bash instead, whose error message gives the reason.
+# Succeeds if the resolver says that a host name does not exist. getent cannot tell an unknown name from a dead name
+# server. So this tries to connect with bash instead, whose error message gives the reason.
 is_name_unknown() {
   local name="$1"
   local error
   # shellcheck disable=SC2016  # expanded by the inner bash
-  error=$(call_resolver bash -c '</dev/tcp/"$0"/"$1"' "${name}" 0 2>&1) || true
+  error=$(run_with_short_dns_timeout bash -c '</dev/tcp/"$0"/"$1"' "${name}" 0 2>&1) || true
   [[ "${error}" =~ 'Name or service not known'|'No address associated' ]]
 }
 
@@ -954,7 +961,7 @@ http_request() {
 
 # == output.sh
 
-# Messages go to descriptor 3, so that command substitutions never capture them. A closed terminal is not an error.
+# Prints a message with the time. It goes to descriptor 3, so that $(...) never captures it. Write errors are ignored.
 print_line() {
   local text="$1"
   if has_session_dropped; then return 0; fi
@@ -1006,8 +1013,8 @@ report_error() {
 
 # == sudo.sh
 
-# Puts sudo before each command in a message, so that an operator who used sudo can paste the command. Reads the message
-# from standard input, and prints it. Error and progress lines stay unchanged, because they only quote commands.
+# Reads a message from standard input, and prints it with sudo before each command, ready for the operator to paste.
+# Error and progress lines stay unchanged, because the commands in them are not meant to be run.
 add_sudo() {
   local commands='bash [^ 0-9-]|journalctl |fuser |kill [0-9]|ss -|ssh [^ ]+ true|ip (address|route) add '
   commands+="|$(get_service_command_pattern)" || return
@@ -1058,7 +1065,7 @@ read_process_status() {
 
 # Runs a program with a time limit in seconds, such as 1.3, and returns 124 if the limit is reached. No other function
 # calls `timeout`. The program gets its own process group, so it survives the SIGHUP of a dropped SSH session. It runs
-# in the background, because bash handles Ctrl-C at once only during `wait`.
+# in the background, because bash would delay the handling of Ctrl-C during a foreground command.
 with_timeout() {
   local seconds="$1"
   local tenths started ended status=0
@@ -1070,7 +1077,7 @@ with_timeout() {
   # process group, because older releases of uutils' timeout would leave the program running.
   if ((BASHPID != $$)); then trap 'kill -- "$!" "-$!" 2>/dev/null || true; exit 130' INT TERM; fi
   wait "$!" || status=$?
-  # Some versions of `timeout` report a timeout as 125 or 137. A program can exit that way too, so check the time.
+  # Some versions of `timeout` report a timeout as 125 or 137. Those have other causes too, so check the elapsed time.
   if ((status == 125 || status == 137)); then
     read -r ended _ </proc/uptime
     if ((10#${ended/./} - 10#${started/./} >= tenths * 10)); then status=124; fi

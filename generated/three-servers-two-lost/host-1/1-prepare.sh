@@ -47,7 +47,7 @@
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   prepare_snapshot:
 #       etcd --data-dir $RUN_DIR/copy ... --force-new-cluster ...  (on a copy of etcd/, on loopback only)  [if no backup is restored]  @snapshot_local_etcd_data:8
-#   tag_own_image:
+#   tag_control_plane_image:
 #       docker tag <image> <its tag>  [if the image here has a digest, but no tag]  @tag_image:9
 #   stage_restored_data:
 #       etcdutl snapshot restore $RUN_DIR/snapshot.db ... --initial-cluster host-1=https://192.168.104.1:2380 ... --bump-revision 1000000000 --mark-compacted  @stage_restored_data:6
@@ -59,7 +59,7 @@
 #       ip rule del pref 1 ipproto udp sport 7946 blackhole  [if the Swarm has other nodes that may have survived]  @unmute_gossip:4
 #   stop_old_etcd_member:
 #       docker service scale control-plane_host-1=0  @stop_service:3
-#       docker kill <container>  (of control-plane_host-1)  @kill_containers:5
+#       docker kill <container>  (of control-plane_host-1)  @kill_control_plane_containers:5
 #   scale_down_hosts:
 #       docker service scale {control-plane_host-2,control-plane_host-3}=0  @scale_down_hosts:7
 #   stop_database_containers:  [if the Swarm has no leader]
@@ -148,7 +148,7 @@ readonly -A OPTION_SYNTAX=(
 readonly -a PLAN_FLAGS=('--from' '--allow-upgrade' '--no-partition' '--hold-promotions' '--also' '--retire')
 readonly -a CHANGES=(
   'prepare_snapshot|||  etcd --data-dir %{RUN_DIR}/copy ... --force-new-cluster ...  (on a copy of etcd/, on loopback only)  [if no backup is restored]'
-  'tag_own_image|||  docker tag <image> <its tag>  [if the image here has a digest, but no tag]'
+  'tag_control_plane_image|||  docker tag <image> <its tag>  [if the image here has a digest, but no tag]'
   'stage_restored_data|||  etcdutl snapshot restore %{RUN_DIR}/snapshot.db ... --initial-cluster host-1=https://192.168.104.1:2380 ... --bump-revision 1000000000 --mark-compacted'
   'stage_restored_data|||  {chown,chmod,chcon} ... %{RUN_DIR}/half  (gives the restored data its owner and permissions)'
   'force_new_swarm_cluster||  [if the Swarm has no leader]|  ip rule add pref 1 ipproto udp sport 7946 blackhole  (drops Docker'\''s outgoing gossip during --force-new-cluster)  [if the Swarm has other nodes that may have survived]'
@@ -170,11 +170,11 @@ declare IRREVERSIBLE='docker swarm init --force-new-cluster, if the Swarm has lo
 # Exits unless --save-plan is given only to a dry run that makes a new plan.
 preflight() {
   if [[ -n "${OPTIONS['--save-plan']:-}" && -n "${OPTIONS[--apply]:-}${OPTIONS[--plan]:-}" ]]; then
-    die 64 '--save-plan only saves a plan, so it does not go with --apply or --plan' 'leave one of them out'
+    die 64 '--save-plan only saves a plan, so it cannot be combined with --apply or --plan' 'leave one of them out'
   fi
   require_commands jq
   require_writable_plan_file
-  use_plan_id_of_current_recovery
+  use_bundle_id_of_current_recovery
   if [[ -n "${OPTIONS[--plan]:-}" ]]; then load_saved_plan; else make_new_plan; fi
   require_fencing
   if [[ -n "${OPTIONS[--plan]:-}${HAS_WAITED:-}" ]]; then require_plan_up_to_date; fi
@@ -191,7 +191,7 @@ apply() {
   fi
   # Forcing a new Swarm cluster takes this host's databases down until phase 4, so the steps that are slow or may fail
   # come first.
-  step '1.3 Tag the Control Plane image, if this host knows it only by digest' tag_own_image
+  step '1.3 Tag the Control Plane image, if this host knows it only by digest' tag_control_plane_image
   if is_planned stage-data; then
     step '2.3, 2.4 Restore the snapshot next to the current data' \
       stage_restored_data --bump-revision 1000000000 --mark-compacted
@@ -257,7 +257,7 @@ load_saved_plan() {
 # Exits unless a second run of check.sh finds the same facts. Called if time has passed since the restore plan was made.
 require_plan_up_to_date() {
   run_check
-  require_same_facts "${SCRATCH}/restore-plan.json" "${SCRATCH}/checked.json"
+  require_unchanged_situation "${SCRATCH}/restore-plan.json" "${SCRATCH}/checked.json"
 }
 
 # Runs check.sh, which writes the restore plan to ${SCRATCH}/checked.json and unpacks any backup in ${SCRATCH}/backup.
@@ -274,14 +274,14 @@ run_check() {
   if [[ ! -e "${SCRATCH}/checked.json" ]]; then exit_already_done; fi # check.sh has found nothing to restore
 }
 
-# Runs when this script exits. If check.sh has refused because another server has an etcd leader, this saves that fact.
-# It is evidence of a network partition, which later runs of check.sh must take into account.
+# Saves the fact that another server has an etcd leader, if check.sh has refused for that reason. Such a leader is
+# evidence of a network partition, so later runs of check.sh must know about it. Runs when this script exits.
 record_leader_seen_by_check() {
   if [[ -e "${SCRATCH}/leader-seen" ]]; then record_old_cluster_leader "$(<"${SCRATCH}/leader-seen")"; fi
 }
 
-# Exits unless the etcd credentials can be read. Also loads each server's state and the backup's details from the
-# restore plan.
+# Exits unless the etcd credentials can be read.
+# The main job is to load each server's state and the backup's details from the restore plan into variables.
 load_facts_from_restore_plan() {
   local host state revision
   declare -gA STATE_OF=() REVISION_OF=()
@@ -290,11 +290,11 @@ load_facts_from_restore_plan() {
     STATE_OF["${host}"]="${state}" REVISION_OF["${host}"]="${revision}"
   done
   BACKUP_FILE="${RESTORE[backupFile]:-}" BACKUP_REVISION="${RESTORE[backupRevision]:-0}"
-  if is_planned install-credentials; then require_etcd_login "${SCRATCH}/backup"; else require_etcd_login "${DATA_DIR}"; fi
+  if is_planned install-credentials; then require_readable_etcd_credentials "${SCRATCH}/backup"; else require_readable_etcd_credentials "${DATA_DIR}"; fi
 }
 
-# Saves the restore plan in the recovery's directory, before etcd is stopped. If phase 1 is run again, check.sh can no
-# longer query the stopped etcd, so it reads its earlier results from the saved plan.
+# Saves the restore plan in the recovery's directory, before etcd is stopped. If phase 1 is repeated, check.sh cannot
+# query the stopped etcd. check.sh then reads its earlier results from this file.
 store_restore_plan() {
   local effects
   if is_planned repeat-phase-3; then run rm -f -- "${RUN_DIR}"/{"rewrite.${HOST}",*-"rewrite-on-${HOST}.sh"}.done; fi
@@ -334,9 +334,10 @@ record_phase_1_complete() {
 
 # == changes.sh
 
-# Prints the changes that a step may make, with current addresses and values filled in. An empty argument means all
-# steps. Each row of CHANGES has the form FUNCTION|OPTION|CONDITIONS|CHANGE, where OPTION is a flag that the change
-# needs. For a single step, the conditions are left out, because a dry run shows a step only when they are met.
+# Prints the changes that this script may make, with current addresses and values filled in. Pass a step's command to
+# print only that step's changes, or '' to print all changes with their conditions. A dry run needs no conditions,
+# because it shows only the steps that would run.
+# Each row of CHANGES is FUNCTION|OPTION|CONDITIONS|CHANGE. A row with an OPTION is skipped unless that flag was given.
 show_planned_changes() {
   local step_command="$1"
   local row name flag conditions change
@@ -372,11 +373,11 @@ fill_in_variables() {
 }
 
 # == new-addresses.sh
-# A host has "moved" if its IP address differs from the inventory's. Each script begins by writing the new address into
-# its variables, so that other functions need not handle moves.
+# A host has "moved" if its IP address differs from the inventory's. Each script first writes the new addresses into its
+# variables, so that other functions need not handle moves.
 #
 # A script learns of moves from --address and --moved, from the API's list of hosts, and from plan-recovery/addresses.
-# Each script saves the moves that it knows of in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
+# Each script saves the known moves in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
 
 has_any_address_changed() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
 
@@ -422,11 +423,11 @@ prepare_snapshot() {
     run_rare_step from-backup take-backup
     origin="${BACKUP_FILE}" revision="${BACKUP_REVISION}"
   fi
-  # Let a restore in this script skip the checksum if it has just been computed. That is the case for a snapshot of this
-  # host's data, and for a snapshot from an archive.
+  # A snapshot of this host's data, or from an archive, has just had its checksum computed. So a restore later in this
+  # script need not verify the snapshot again.
   # shellcheck disable=SC2034  # not every script restores
   if [[ "${origin}" == "${DATA_DIR}/etcd" || -e "${SCRATCH}/backup/decoders" ]]; then IS_SNAPSHOT_VERIFIED='yes'; fi
-  require_highest_revision "${revision}"
+  require_no_newer_data_elsewhere "${revision}"
   if is_planned save-snapshot; then
     backups=$(list_backups_in_restore_plan)
     if [[ -z "${RESTORE[--from]:-}" ]]; then require_no_newer_backup "${revision}" "${backups}"; fi
@@ -443,6 +444,7 @@ prepare_snapshot() {
   run write_file "${RUN_DIR}/source" <<<"${origin}"
 }
 
+# Deletes the temporary copies of etcd's data that phases 1 and 2 make.
 remove_working_copies() { run rm -rf -- "${RUN_DIR:?}/copy" "${RUN_DIR:?}/half" "${RUN_DIR:?}"/saving.db*; }
 
 # Prints the revision, creation time and path of each local backup that the restore plan lists.
@@ -496,6 +498,7 @@ shut_down_temporary_etcd() {
   fi
 }
 
+# Prints whether a process is `running` or has `exited`.
 probe_process() {
   local pid="$1"
   if [[ -d "/proc/${pid}" ]]; then echo running; else echo exited; fi
@@ -530,18 +533,18 @@ copy_leaderless_etcd_data() {
 skip_newest_raft_snapshot() {
   local copy="$1"
   local failure newest
-  failure=$(get_etcd_failure "${RUN_DIR}/etcd.log")
+  failure=$(get_etcd_fatal_error "${RUN_DIR}/etcd.log")
   require_etcd_error_about_data "${failure}"
   newest=$(find "${copy}/member/snap" -name '*.snap' | sort | tail -n 1)
   if [[ -z "${newest}" || "${failure}" != *snapshot* ]]; then
     die_of_unusable_data "etcd cannot read this host's data: ${failure}"
   fi
-  info "etcd reports: ${failure}. Retrying on the copy without ${newest##*/}"
+  info "etcd reports: ${failure}. Retrying on the copied data without the Raft snapshot ${newest##*/}"
   run mv -- "${newest}" "${newest}.aside"
 }
 
-# Exits if the Control Plane's host records in the temporary etcd include a server that the inventory lacks. The
-# preflight checks cannot find such a server while this host's etcd is down.
+# Exits if the Control Plane knows a server that the inventory lacks. The list of hosts comes from the temporary etcd,
+# because the preflight checks cannot read it while this host's etcd is down.
 require_etcd_servers_in_inventory() {
   local root keys key host mode
   root=$(get_etcd_key_prefix)
@@ -557,8 +560,8 @@ require_etcd_servers_in_inventory() {
 }
 
 # Exits if etcd has raised a CORRUPT alarm about this host's data. The check must come before the restore, which changes
-# the member ID that the alarm refers to. Phase 3 then disarms all alarms. An alarm without a member ID casts doubt on
-# every server equally, so the operator may override it with --from.
+# the member ID that the alarm refers to. Phase 3 then disarms all alarms. An alarm without a member ID could be about
+# any server, so the operator may override it with --from.
 require_no_local_corrupt_alarm() {
   local alarms member
   if ! alarms=$(retry_once etcdctl_timed alarm list); then
@@ -576,6 +579,7 @@ require_no_local_corrupt_alarm() {
   fi
 }
 
+# Tells the operator that the restore loses any etcd change after the given revision.
 report_possible_etcd_data_loss() {
   local revision="$1"
   local discarded
@@ -583,14 +587,14 @@ report_possible_etcd_data_loss() {
   report_data_loss 'At risk' "any change after revision ${revision} that only the lost servers committed (unconfirmed log entries here: ${discarded:-0})"
 }
 
-# Exits if etcd/ has advanced since it was copied. That happens if the cluster briefly regains quorum before the Control
-# Plane is stopped.
+# Exits if etcd/ has gained new revisions since phase 1 copied it. That happens if the cluster briefly regains quorum
+# before the Control Plane is stopped.
 require_snapshot_up_to_date() {
   local digest revision
   digest=$(get_data_digest etcd)
   if [[ "${digest}" == "${COPIED_DIGEST}" ]]; then return; fi
   if ! revision=$(get_snapshot_revision etcd/member/snap/db); then
-    die 75 'could not read whether etcd/ has advanced since it was copied' 'run this script again'
+    die 75 'could not tell whether the data in etcd/ has changed since it was copied' 'run this script again'
   fi
   if ((revision > $(<"${RUN_DIR}/revision"))); then exit_for_stale_plan "etcd/ has advanced to revision ${revision}"; fi
 }
@@ -604,7 +608,7 @@ require_snapshot_up_to_date() {
 # State in plan-recovery/, on disk or in etcd: seal
 
 # == set-aside.sh
-# A recovery deletes no data. Whatever it replaces is moved to RUN_DIR/before, from where a rollback can put it back.
+# A recovery deletes no data. It moves the old files into the directory RUN_DIR/before, so a rollback can put them back.
 
 # Prints a digest of the names, inodes, sizes and modification times of the files in an etcd data directory. Renaming
 # the directory does not change the digest, but writing, replacing or deleting a file does.
@@ -649,7 +653,7 @@ set_restored_data_owner() {
 # Prints running or stopped for this host's Control Plane.
 get_service_state() {
   local containers
-  containers=$(get_containers) || return
+  containers=$(get_control_plane_containers) || return
   if [[ -n "${containers}" ]]; then echo running; else echo stopped; fi
 }
 
@@ -658,7 +662,7 @@ get_service_state() {
 get_stop_command() {
   local leader containers
   leader=$(probe_swarm_leader)
-  containers=$(get_containers)
+  containers=$(get_control_plane_containers)
   if [[ "${leader}" == 'elected' || -z "${containers}" ]]; then
     echo "docker service scale --detach ${SERVICE}=0"
   else
@@ -666,8 +670,8 @@ get_stop_command() {
   fi
 }
 
-# Exits if Swarm would not start the Control Plane on this machine, with the inventory's data directory. This repeats a
-# preflight check, because that check is skipped while the Swarm has no leader.
+# Exits if Swarm would not start the Control Plane on this machine, with the inventory's data directory. The preflight
+# checks test this too, but have to skip the test while the Swarm has no leader.
 require_startable_service() {
   local service container
   service=$(docker_retry service inspect "${SERVICE}")
@@ -676,6 +680,7 @@ require_startable_service() {
   require_placement_matches_host "${service}"
 }
 
+# Exits unless a container has the inventory's data directory and ports. The argument is its JSON from "docker inspect".
 require_container_matches_inventory() {
   local container="$1"
   local sources environment config
@@ -754,7 +759,7 @@ stop_service() {
   # Change: docker service scale ${SERVICE}=0
   run docker_retry service scale --detach "${SERVICE}=0"
   wait_for "${DEADLINE_STOP}" "the tasks of ${SERVICE} to stop" 'run systemctl restart docker here' stopped cancel_pending_swarm_tasks
-  kill_containers
+  kill_control_plane_containers
 }
 
 # Prints `stopped` if the service has no scheduled task. Otherwise scales the service to 0 again, because Swarm can miss
@@ -771,9 +776,9 @@ cancel_pending_swarm_tasks() {
 }
 
 # Kills the Control Plane's containers, because it ignores SIGTERM without quorum. That is safe: etcd survives crashes.
-kill_containers() {
+kill_control_plane_containers() {
   local containers id
-  containers=$(get_containers)
+  containers=$(get_control_plane_containers)
   # Change: docker kill <container> (of ${SERVICE})
   for id in ${containers}; do run docker_once kill "${id}" || true; done # the container may have just exited
   wait_for "${DEADLINE_STOP}" "the container of ${SERVICE} to stop" 'run systemctl restart docker here' \
@@ -792,8 +797,8 @@ flag_recovery_in_progress() {
 # == swarm/docker.sh
 
 # Runs a Docker command, and retries it on failure, because a Swarm is unreliable for a minute after it loses managers.
-# A command that has taken effect despite its error is not repeated. Permanent errors end the script. They are
-# recognized by their text, because Docker has no separate exit status for them.
+# A command is not repeated if it has taken effect despite its error. A permanent error, such as "not found", ends the
+# script. Such errors are recognized by their text, because Docker has no separate exit status for them.
 docker_retry() {
   local error_file="${SCRATCH}/docker-error.${BASHPID}" limit="${DEADLINE_SWARM}"
   local output error deadline now spec_before LAST_STATE reported=''
@@ -836,12 +841,12 @@ get_docker_info() {
 }
 
 # Prints the IDs of the running containers of this host's Control Plane.
-get_containers() { docker_retry ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
+get_control_plane_containers() { docker_retry ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
 
 get_service_names() { docker_retry service ls --format '{{.Name}}'; }
 
 # Prints all Swarm nodes as a JSON array.
-get_nodes() {
+get_swarm_nodes() {
   local listing
   local -a ids
   listing=$(docker_retry node ls --quiet)
@@ -855,7 +860,7 @@ probe_swarm_leader() {
   local leaderless='does not have a leader|no elected cluster leader|deadline ?exceeded|code = (unavailable|canceled)'
   local no_manager='not a swarm manager|swarm is encrypted|certificates have expired'
   error=$(docker_once node ls --quiet 2>&1 >/dev/null) || status=$?
-  if ! has_expected_outcome "^124 |^1 .*(${leaderless}|${no_manager})" "${status}" "${error}"; then
+  if ! has_valid_answer "^124 |^1 .*(${leaderless}|${no_manager})" "${status}" "${error}"; then
     printf '%s\n' "${error}" >&2
     return "${status}"
   fi
@@ -865,12 +870,13 @@ probe_swarm_leader() {
 # == swarm/repetition.sh
 # Decides whether to retry a Docker command after a timeout, when the command may have taken effect anyway. Most
 # commands are safe to repeat. The exceptions are:
-# - service update: a second --force restarts the service again, and a second --constraint-add adds a duplicate. After a
-#   second --mount-add, Swarm never schedules the task that is waiting for a lost server.
-# - swarm leave, node update --label-rm, service create and service rm, which fail the second time.
+# - service update --force, which would restart the service again
+# - service update --constraint-add, which would add a duplicate
+# - service update --mount-add, after which a lost server's service would never start when the server returns
+# - swarm leave, node update --label-rm, service create and service rm, which fail the second time
 
-# Prints a service's spec before an update that must not run twice. After a timeout, a changed spec shows that the
-# update has taken effect. For any other Docker command, prints nothing.
+# Prints a service's current spec if the arguments are a "docker service update" that must not run twice. Otherwise
+# prints nothing. If the update times out, the caller compares the specs to learn whether it has taken effect.
 get_spec_before_update() {
   local unrepeatable='^service update (.* )?--(force|constraint-add|mount-add) '
   if [[ "$*" =~ ${unrepeatable} ]]; then
@@ -923,9 +929,9 @@ probe_service_existence() {
 
 # == etcd-server.sh
 
-# Starts a standalone etcd on a data directory, with the same size limits as the Control Plane's embedded etcd, and
-# points etcdctl at it. The peer port listens only on loopback, so no member of the old cluster can connect. Returns 1
-# if etcd exits; get_etcd_failure then says why.
+# Starts a standalone etcd on a data directory, and makes it etcdctl's endpoint. The size limits are those of the
+# Control Plane's embedded etcd. The peer port listens only on loopback, so no member of the old cluster can connect.
+# Returns 1 if etcd exits; get_etcd_fatal_error then says why.
 start_temporary_etcd() {
   local log_file="$1" directory="$2" listen_url="$3" client_url="$4"
   local certificates="${ETCDCTL_CACERT%/*}" megabytes
@@ -940,7 +946,7 @@ start_temporary_etcd() {
     --quota-backend-bytes 8589934592 --max-txn-ops 2048 --max-request-bytes 10485760
     --heartbeat-interval 20 --election-timeout 200
   )
-  megabytes=$(du -sm -- "${directory}" | cut -f 1) || abort # etcd reads its whole database before it answers
+  megabytes=$(du -sm -- "${directory}" | cut -f 1) || abort # a larger database needs a longer wait
   log_change "etcd ${arguments[*]}"
   etcd "${arguments[@]}" >"${log_file}" 2>&1 &
   ETCD_PID="$!"
@@ -980,13 +986,13 @@ is_login_denied() {
 }
 
 # Prints the first fatal error in the log of the temporary etcd, if there is one.
-get_etcd_failure() {
+get_etcd_fatal_error() {
   local log_file="$1"
   jq -nRr 'first(inputs | select(test("^(panic|fatal error): ")),
     (fromjson? | objects | select(.level | IN("panic", "fatal")) | "\(.msg): \(.error // "")"))' "${log_file}"
 }
 
-# Exits unless the temporary etcd's fatal error points to damaged data, rather than to a problem with this machine.
+# Exits unless the temporary etcd has failed because of damaged data, and not because of a problem with this machine.
 require_etcd_error_about_data() {
   local failure="$1"
   local files='wal|snap|database|backend|bucket|raft|member|version'
@@ -1028,7 +1034,7 @@ restore_snapshot() {
   cluster_token="${PLAN}.$(openssl rand -hex 6)" || return
   size=$(get_file_size "${file}") || return
   # Skip the checksum test if the snapshot has already been verified. Also skip it for a raw copy of member/snap/db,
-  # which has no checksum. The size of a raw copy is a multiple of 512 bytes.
+  # which has no checksum. A raw copy is recognized by its size, a multiple of 512 bytes.
   if ((size % 512 == 0)) || [[ -v IS_SNAPSHOT_VERIFIED ]]; then options=(--skip-hash-check "${options[@]}"); fi
   run with_timeout "${DEADLINE_TRANSFER}" etcdutl snapshot restore "${file}" --data-dir "${directory}" \
     --name "${HOST}" --initial-cluster "${HOST}=${PEER_URL}" --initial-advertise-peer-urls "${PEER_URL}" \
@@ -1041,7 +1047,7 @@ restore_snapshot() {
 etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
 
 # Runs etcdctl with a timeout in seconds. On failure, saves etcdctl's arguments and the calling line numbers in a file.
-# report_failed_read uses that file to name the failed request.
+# exit_after_failed_query uses that file to name the failed request.
 etcdctl_within() {
   local seconds="$1"
   local limit status=0
@@ -1064,7 +1070,7 @@ add_time_for_name_lookup() {
 
 # Prints ID, PEER_URL, `voter` or `learner`, and NAME for each etcd member. A member that has never started has no name,
 # and is listed as a learner. This parses etcdctl's text output rather than JSON, because jq rounds 64-bit IDs.
-get_members() {
+get_etcd_members() {
   etcdctl_timed member list \
     | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
 }
@@ -1108,18 +1114,18 @@ get_control_plane_etcd_value() {
 # Reason: no probe can tell a powered-off server from a partitioned one, and the restore discards every other server's
 # etcd data.
 
-# Exits if a voting member is not in this bundle's inventory, because the scripts could not probe that server, ask for
-# it to be fenced, or keep it stopped.
+# Exits if a voting member is not in this bundle's inventory. The scripts could neither probe such a server, nor have it
+# fenced, nor keep it stopped.
 require_server_in_inventory() {
   local name="$1"
   if ! is_one_of "${name}" "${SERVERS[@]}"; then
     die 78 "${name} is a server of this cluster, but not in this bundle's inventory" \
-      'use a current bundle, or add it to the inventory as a server and compile again'
+      'use a current bundle, or add that server to the inventory and compile again'
   fi
 }
 
 # Exits if another running server has, or might have, newer data than this revision.
-require_highest_revision() {
+require_no_newer_data_elsewhere() {
   local revision="$1"
   local running host first=''
   if has_marker_file id; then first='roll back here with rollback.sh, then '; fi
@@ -1138,14 +1144,14 @@ require_highest_revision() {
 # ==== 3. Cluster ======================================================================================================
 
 # == alarms.sh
-# etcd raises a CORRUPT alarm when its members have different data. The alarm names a member by its ID in decimal, or
-# names none if etcd cannot tell which member is wrong.
+# etcd raises a CORRUPT alarm when its members have different data. The alarm has the faulty member's ID in decimal,
+# unless etcd cannot tell which member is faulty.
 
 # Prints the ID of a server's etcd member in decimal, as it appears in an alarm.
 get_decimal_member_id() {
   local host="$1"
   local id
-  id=$(get_members | awk -v name="${host}" '$4 == name "" { print $1 }')
+  id=$(get_etcd_members | awk -v name="${host}" '$4 == name "" { print $1 }')
   [[ -n "${id}" ]] && printf '%u\n' "0x${id}"
 }
 
@@ -1221,7 +1227,7 @@ create_recovery_dir() {
     suffix=$(openssl rand -hex 4)
     run mv -T -- "${RUN_DIR}" "${RUN_DIR}.earlier.${suffix}"
   fi
-  for directory in plan-recovery/*-*; do # the pattern skips snapshots/, which may be a hung mount
+  for directory in plan-recovery/*-*; do # avoids snapshots/, which may be a network mount that hangs
     if [[ "${directory}" != "${RUN_DIR}" && (-e "${directory}/id" || -d "${directory}/before") ]]; then
       run touch -- "${directory}/superseded"
     fi
@@ -1234,15 +1240,15 @@ create_recovery_dir() {
 
 # == members.sh
 
-# Calls one of etcd's HTTP endpoints. They work without quorum, because they need only a client certificate. etcdctl
-# would need a login, which etcd cannot accept without quorum.
+# Calls one of etcd's HTTP endpoints. These work without quorum, because they need only a client certificate. etcdctl
+# does not, because it must log in, and a login needs quorum.
 etcd_http_request() {
   local seconds="$1"
   http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
 }
 
 # Asks the etcd member at a client URL whether it has a leader. Prints yes, no, or silent if there is no usable answer.
-probe_leader() {
+probe_etcd_has_leader() {
   local client_url="$1"
   local health
   health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") \
@@ -1279,7 +1285,7 @@ require_no_newer_backup() {
     if [[ "${revision}" == 'unknown' ]]; then
       warn "could not read the revision of ${path}, so that backup is not considered"
     elif [[ -n "${path}" ]] && ((revision > restored)); then
-      age=$(get_age "${created}")
+      age=$(format_time_since "${created}")
       info "To discard the changes that only this backup has, run: bash recover.sh --from ${DATA_DIR@Q}/etcd"
       die 78 "the backup ${path} is newer than the data to restore: revision ${revision} (age: ${age}), against ${restored}" \
         "restore the backup: bash recover.sh --from ${path@Q}"
@@ -1309,10 +1315,10 @@ probe_control_plane_image() {
   if [[ -n "${id}" ]]; then docker_once inspect --format '{{.Config.Image}}' "${id}"; fi
 }
 
-# Tags the Control Plane's image on this machine, so that its service can start without a registry. Such a service asks
-# for NAME:TAG, but Docker knows an image that Swarm has pulled only by its digest. A failure only causes a warning,
-# because most hosts have a registry.
-tag_own_image() {
+# Tags the Control Plane's image on this machine, so that its service can start without a registry. The service then
+# asks for NAME:TAG, but Swarm's pull has left the image with only a digest. A failure only causes a warning, because
+# most hosts have a registry.
+tag_control_plane_image() {
   local image
   if image=$(retry_once probe_control_plane_image); then
     tag_image "${image}"
@@ -1326,7 +1332,7 @@ tag_own_image() {
 tag_image() {
   local image="$1" tag="${1%@*}"
   local pinned_id tagged_id
-  if [[ "${image}" != *@* ]] || ! has_tag "${image}" || ! has_image "${image}"; then return 0; fi
+  if [[ "${image}" != *@* ]] || ! has_image_tag "${image}" || ! has_image "${image}"; then return 0; fi
   if ! has_image "${tag}"; then
     # When: the image here has a digest, but no tag
     # Change: docker tag <image> <its tag>
@@ -1349,7 +1355,7 @@ tag_image() {
 # == swarm/registry.sh
 
 # Succeeds if an image reference has a tag. A colon before the last slash belongs to the registry's port.
-has_tag() {
+has_image_tag() {
   local name="${1%@*}"
   [[ "${name##*/}" == *:* ]]
 }
@@ -1358,7 +1364,7 @@ has_tag() {
 
 # == restore.sh
 
-# Restores the snapshot into RUN_DIR/new. That directory gets its name only once the data is complete and on disk.
+# Restores the snapshot into RUN_DIR/new. It works in a temporary directory, so `new` never has incomplete data.
 stage_restored_data() {
   local -a restore_options=("$@")
   local staging="${RUN_DIR}/half"
@@ -1377,14 +1383,14 @@ stage_restored_data() {
 # differ. They never change the restore plan: only a new run of check.sh does that.
 
 # Exits if this host's etcd has a leader again. Saving a large snapshot takes minutes, and a returning server may have
-# restored quorum meanwhile. If the local etcd does not answer, this exits as soon as any fenced server is back, because
-# quorum would need such a server.
+# restored quorum meanwhile. If the local etcd does not answer, this checks the fenced servers instead. It exits if any
+# of them is back, because that server may have restored quorum.
 require_local_etcd_still_leaderless() {
   local has_leader absent host listening
   local -a peer_urls=()
-  has_leader=$(probe_leader "${CLIENT_URL}")
+  has_leader=$(probe_etcd_has_leader "${CLIENT_URL}")
   if [[ "${has_leader}" == 'yes' ]]; then
-    die 78 "${HOST} has a leader again: quorum is not lost" 'start the hosts that are still down'
+    die 78 "${HOST} has an etcd leader again: quorum is not lost" 'start the hosts that are still down'
   elif [[ "${has_leader}" == 'silent' ]]; then
     absent=$(get_other_servers_in_state unreachable)
     for host in ${absent}; do peer_urls+=("${PEER_URL_OF["${host}"]}"); done
@@ -1400,11 +1406,11 @@ require_local_etcd_still_leaderless() {
 require_no_other_recovery_in_swarm() {
   local own_node recoveries
   own_node=$(get_docker_info .Swarm.NodeID)
-  recoveries=$(get_nodes | jq -r --arg own "${own_node}" '.[] | select(.ID != $own and .Status.State != "down")
+  recoveries=$(get_swarm_nodes | jq -r --arg own "${own_node}" '.[] | select(.ID != $own and .Status.State != "down")
     | "\(.Spec.Labels["plan.recovery"] | strings) on node \(.ID)"')
   if [[ -n "${recoveries}" ]]; then
     die 78 "another host of this Swarm is being recovered: ${recoveries}" \
-      'continue with its bundle; if that recovery is over: docker node update --label-rm plan.recovery NODE'
+      'finish the recovery on that host; if it is already over: docker node update --label-rm plan.recovery NODE'
   fi
 }
 
@@ -1448,8 +1454,8 @@ close_manager_connections() {
 }
 
 # Shuts down each Postgres on this host cleanly, to avoid crash recovery. Otherwise Postgres is usually killed: after
-# --force-new-cluster, Docker gives a container 10 s to stop, and Patroni hangs that long without etcd. Stopping the
-# containers early also lets Swarm's restart delay pass during phases 2 to 4.
+# --force-new-cluster, Docker gives a container 10 s to stop, and Patroni hangs that long without etcd. Stopping them
+# early also saves time: Swarm's delay before restarting a container then overlaps with phases 2 to 4.
 stop_database_containers() {
   local containers
   containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres)
@@ -1479,9 +1485,9 @@ stop_database_container() {
 # Works around a side effect of "docker swarm init --force-new-cluster", which can cut this host's databases off from
 # those on other hosts for up to 90 s.
 #
-# That command restarts Docker's network agent, which announces by gossip that it is leaving. After that announcement,
-# the other Swarm nodes try to reconnect only once a minute. Without it, they try every second. So these functions block
-# the announcement with a temporary routing rule.
+# That command restarts Docker's network agent, which announces over Swarm's gossip protocol that it is leaving.
+# After that announcement, the other Swarm nodes try to reconnect only once a minute. Without it, they try every second.
+# So these functions block the announcement with a temporary routing rule.
 
 # Adds a routing rule that drops Docker's outgoing gossip, so that other Swarm nodes never hear this node leave, and
 # reconnect to it sooner. This only saves time, so a failure is ignored. A reboot removes the rule.
@@ -1580,7 +1586,7 @@ require_hostname_constraints_met() {
 # == swarm/start-guard.sh
 
 # Prints each given host that has a Swarm service. A removed host may have none, because its service can be deleted.
-get_deployed_hosts() {
+get_hosts_with_swarm_service() {
   local existing host
   existing=$(get_service_names)
   for host in "$@"; do
@@ -1592,7 +1598,7 @@ get_deployed_hosts() {
 scale_down_hosts() {
   local deployed host
   local -a scales=()
-  deployed=$(get_deployed_hosts "$@")
+  deployed=$(get_hosts_with_swarm_service "$@")
   for host in ${deployed}; do scales+=("${SERVICE_OF["${host}"]}=0"); done
   # Change: docker service scale ${SERVICE_OF[$@]}=0
   if ((${#scales[@]} > 0)); then run docker_retry service scale --detach "${scales[@]}"; fi
@@ -1634,24 +1640,27 @@ load_restore_plan() {
   if [[ "${RESTORE[format]:-} ${RESTORE[checksum]:-}" != "restore-plan/1 ${checksum%% *}" ]]; then
     die 78 "${file} is damaged, has been edited, or is not a restore plan" "${fix}"
   elif [[ "${RESTORE[recoveryHost]}" != "${HOST}" ]]; then
-    die 78 "${file} is a plan for ${RESTORE[recoveryHost]}, not ${HOST}" "${fix}"
+    die 78 "${file} is a restore plan for ${RESTORE[recoveryHost]}, not ${HOST}" "${fix}"
   elif [[ "${RESTORE[bundle]}" != "${PLAN}" ]]; then
     die 78 "${file} was made with another bundle" "use that bundle, or ${fix}"
   fi
 }
 
-# Exits unless --save-plan can write its file without destroying anything but an earlier restore plan.
+# Exits unless the file named by --save-plan can be written. An existing file must be empty or an earlier restore plan.
 require_writable_plan_file() {
   local file="${OPTIONS['--save-plan']:-}"
   if [[ -z "${file}" ]]; then
     return 0
   elif [[ ! -e "${file}" ]]; then
-    if [[ ! -d "${file%/*}/" || ! -w "${file%/*}/" ]]; then die 64 "cannot create ${file}" 'name a file in a writable directory'; fi
+    if [[ ! -d "${file%/*}/" || ! -w "${file%/*}/" ]]; then
+      die 64 "cannot create ${file}" 'give --save-plan a file in a writable directory'
+    fi
   elif [[ ! -f "${file}" ]] || { [[ -s "${file}" ]] && ! has_match -m 1 -E '"format": ?"restore-plan/1"' -- "${file}"; }; then
-    die 64 "${file} exists, and is not a restore plan" 'name another file'
+    die 64 "${file} exists, and is not a restore plan" 'give --save-plan another file name'
   fi
 }
 
+# Copies a restore plan to the file that --save-plan names.
 save_restore_plan() {
   local plan="$1"
   cat -- "${plan}" >"${OPTIONS['--save-plan']}"
@@ -1678,6 +1687,7 @@ require_unexpired_plan() {
 
 # == run-directory.sh
 
+# Tells the operator that this script has nothing left to do, and exits with status 0.
 exit_already_done() {
   if [[ -n "${PLAN_SCRATCH:-}" ]]; then exit 0; fi # the calling phase prints the message
   if is_run_by_recover_sh; then info 'Already done'; else info "Already done. Next: ${NEXT}"; fi
@@ -1685,17 +1695,17 @@ exit_already_done() {
 }
 
 # Succeeds if this bundle may continue the recovery with the given ID. The recovery must have begun on RECOVERY_HOST,
-# with this bundle or with a bundle that differs only in its timeouts. Such bundles have different IDs (PLAN), but share
-# the digest PLAN_FAMILY, which is part of each new recovery ID.
+# with this bundle or with a bundle that differs only in its timeouts. Changing a timeout changes a bundle's ID (PLAN),
+# but not its digest PLAN_FAMILY. So each new recovery ID includes that digest.
 is_recovery_of_this_bundle() {
   local recovery_id="$1"
   [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ ]] \
     || [[ "${recovery_id}" =~ ^"${CLUSTER}-${RECOVERY_HOST}"-[0-9a-f]+-[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
 }
 
-# Lets a bundle that was recompiled with other timeouts continue a recovery in progress. Recovery directories are named
-# after PLAN, the bundle's ID. So this sets PLAN to the ID of the bundle that began the recovery.
-use_plan_id_of_current_recovery() {
+# Sets PLAN, the bundle's ID, to the ID of the bundle that began the current recovery. Recovery directories are named
+# after PLAN. So a bundle that was recompiled with other timeouts needs the earlier ID to continue that recovery.
+use_bundle_id_of_current_recovery() {
   local directory
   directory=$(get_current_recovery_dir plan-recovery)
   if [[ "${directory}" =~ -[0-9]+$ ]] && is_recovery_of_this_bundle "$(<"${directory}/id")"; then
@@ -1705,11 +1715,11 @@ use_plan_id_of_current_recovery() {
 }
 
 # == progress.sh
-# Works out how far a recovery has come on this host, from the marker files in its directory. Several files can each
-# prove that a stage was reached, so deleting one by accident does not repeat the stage. The file names of earlier
-# releases are recognized too.
+# Works out how far a recovery has come on this host, from the marker files in the recovery's directory. Any one of
+# several files proves that a stage was reached. So a stage is not repeated if someone deletes a file by accident. The
+# file names of earlier releases are recognized too.
 
-# Succeeds if any of the given jobs (kinds of script, such as `verify`) has finished in a recovery's directory.
+# Succeeds if a recovery's directory shows that any of the given jobs has finished. A job is a script, such as `verify`.
 has_finished_job() {
   local directory="$1" job
   for job in "${@:2}"; do
@@ -1775,20 +1785,20 @@ get_recovery_stage() {
   fi
 }
 
-# Succeeds if phase 4 has allowed the Control Plane to start on this host, by creating the start guard's directory,
-# joined/RECOVERY_ID. Rejoining hosts create that directory too. So this also requires the file `source`, which only the
-# recovery host has.
+# Succeeds if phase 4 has allowed the Control Plane to start on this host. Phase 4 does so by creating the directory
+# joined/RECOVERY_ID for the start guard. Hosts that rejoin create that directory too. So this function also looks for
+# the marker file `source`, which only the recovery host has.
 has_allowed_restored_etcd_start() {
   local directory="$1"
   [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
 }
 
-# Prints the directory of the latest recovery under plan-recovery/, or nothing. Any bundle may have begun that recovery.
-# "Latest" goes by modification time, because recovery numbers restart at 1 on a rebuilt recovery host.
+# Prints the directory of the latest recovery under plan-recovery/, whichever bundle began it, or nothing. Recoveries
+# are compared by modification time, because their numbers restart at 1 on a rebuilt recovery host.
 get_current_recovery_dir() {
   local parent="$1"
   local directory current=''
-  for directory in "${parent}"/*-[0-9]*; do # the pattern skips snapshots/, which may be a hung mount
+  for directory in "${parent}"/*-[0-9]*; do # avoids snapshots/, which may be a network mount that hangs
     if [[ ! -e "${directory}/id" || -e "${directory}/superseded" ]]; then continue; fi
     if [[ -z "${current}" || "${directory}/id" -nt "${current}/id" ]]; then current="${directory}"; fi
   done
@@ -1844,9 +1854,10 @@ load_phase_1_checkpoint() {
 
 # == guards.sh
 
-# Records that the old cluster has gone on without this host: another server was seen with a leader. The evidence must
-# be saved, because the operator may power that server off next. The argument is the revision of this host's data. A dry
-# run saves the evidence only if its restore plan may be applied later (--save-plan, or an interactive recover.sh).
+# Saves the fact that another server was seen with a leader, which means that the old cluster has gone on without this
+# host. The operator may power that server off next, and no probe would then show the fact. The argument is the revision
+# of this host's etcd data. A dry run saves the fact only if its restore plan may be applied later: with --save-plan, or
+# under an interactive recover.sh.
 record_old_cluster_leader() {
   local revision="$1"
   if [[ -z "${revision}" ]]; then return 0; fi
@@ -1856,26 +1867,26 @@ record_old_cluster_leader() {
 }
 
 # Exits unless two runs of check.sh have found the same situation. The arguments are the restore plans of both runs.
-require_same_facts() {
+require_unchanged_situation() {
   local old_plan="$1" new_plan="$2"
   local change
   change=$(jq_compare_facts -nr "${old_plan}" "${new_plan}")
   if [[ -n "${change}" ]]; then exit_for_stale_plan "${change}"; fi
 }
 
-# Exits because the restore plan is out of date. An interactive recover.sh then makes a new one, and asks again.
+# Exits because the restore plan is out of date. An interactive recover.sh then makes a new plan for confirmation.
 exit_for_stale_plan() {
   local change="$1" fix='run this script again'
   if can_prompt_operator && ! is_dry_run; then exit_to_confirm_again "${change}"; fi
-  if [[ -n "${OPTIONS[--plan]:-}" ]]; then fix='save a new plan with --save-plan FILE. It keeps the work done so far'; fi
+  if [[ -n "${OPTIONS[--plan]:-}" ]]; then fix='save a new plan with --save-plan FILE. The work done so far is kept'; fi
   die 75 "this has changed since the restore plan was made: ${change}" "${fix}"
 }
 
 # == fencing.sh
 # No probe can tell a server that is off from one behind a network partition, so the operator has to say which it is.
 
-# Exits unless the operator confirms that each unreachable server is off. A saved restore plan is no confirmation,
-# because a server may have been switched on since. Sets HAS_WAITED if the operator had to be asked.
+# Exits unless the operator confirms that each unreachable server is off. This applies even with a saved restore plan,
+# because a server may have been switched on since the plan was saved. Sets HAS_WAITED if the operator was prompted.
 require_fencing() {
   local servers="${RESTORE[fence]:-}" host
   local -a unconfirmed=()
@@ -1948,8 +1959,8 @@ jq_group_by_zone() {
 # == compare-facts.jq
 
 # Reads two restore plans, and describes the first difference in what check.sh found on the hosts. Ignores
-# times. Also ignores the databases, which only serve to predict the outcome. They come from the etcd data, so
-# comparing its revision is enough.
+# timestamps. Also ignores the list of databases, which is only used to predict the outcome. That list is read
+# from etcd, so any change to it also changes etcd's revision, which is compared.
 jq_compare_facts() {
   jq '
     def describe_host: "\(.state // "unknown")\(if .revision then " at revision \(.revision)" else "" end)";
@@ -1969,8 +1980,8 @@ jq_compare_facts() {
 # == credentials.sh
 
 # Exits unless the etcd credentials in a directory can be read. Exports the credentials for etcdctl. Unlike
-# require_credentials, this does not validate them, because check.sh or the previous phase has just done so.
-require_etcd_login() {
+# require_own_etcd_credentials, this does not validate them, because check.sh or the previous phase has just done so.
+require_readable_etcd_credentials() {
   local directory="$1"
   if ! load_credentials "${directory}"; then
     die 78 "${directory}/generated.config.json is missing or has no etcd credentials" 'run bash recover.sh'
@@ -1995,8 +2006,8 @@ load_credentials() {
 
 # == new-addresses.sh
 
-# Updates the address variables of hosts whose IP address has changed. The changes saved in plan-recovery/addresses
-# apply first, then --moved and --address. The arguments are the data directories in which to look for that file.
+# Updates the address variables of hosts whose IP address has changed. Reads the file plan-recovery/addresses, and then
+# the options --moved and --address, which override it. The arguments are the data directories that may have that file.
 load_new_addresses() {
   local directory host former address move
   local moves="${OPTIONS[--moved]:-}"
@@ -2004,7 +2015,7 @@ load_new_addresses() {
   for directory in "$@"; do
     if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
     while read -r host former address; do
-      # Skip a saved change if the inventory no longer has the former address: this bundle was compiled after the move.
+      # Skip a saved move if the inventory lacks the former address, because the bundle was then compiled after it.
       if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then set_host_address "${host}" "${address}"; fi
     done <"${directory}/plan-recovery/addresses"
     break
@@ -2096,7 +2107,7 @@ die_offering_backups() {
   fi
   while IFS=$'\t' read -r revision created path; do
     if [[ -z "${path}" ]]; then continue; fi
-    age=$(get_age "${created}")
+    age=$(format_time_since "${created}")
     info "Backup: revision ${revision}, age ${age}: ${path}"
     if [[ -z "${best}" ]]; then best="${path}"; fi
   done <<<"${backups}"
@@ -2122,8 +2133,8 @@ die_offering_backups() {
 # Some jobs, such as promotion and row repair, are scripts of their own, which other scripts start as one of their steps.
 
 # Runs another recovery script under this script's lock, and returns its exit status. The child runs in the background,
-# because bash handles a signal at once only during `wait`. The argument `name` keeps the PID files of parallel children
-# apart.
+# because bash delays signal handlers during a foreground command. The argument `name` is used for the child's PID file,
+# so that parallel children do not share a file.
 run_child_script() {
   local name="$1" script="$2" arguments=("${@:3}")
   local pid_file="${SHARED_SCRATCH}/child-script.${name}" status=0
@@ -2135,7 +2146,7 @@ run_child_script() {
   return "${status}"
 }
 
-# Runs another script of this bundle with this script's common options, and exits if it fails.
+# Runs another script of this bundle, and exits if it fails. Passes on common options such as --verbose.
 run_bundle_script() {
   local name="${1##*/}" script="${SELF%/*/*}/$1" arguments=("${@:2}")
   local given status=0
@@ -2149,8 +2160,8 @@ run_bundle_script() {
   if ((status != 0 && status != 3)); then exit "$((status == 1 ? 70 : status))"; fi
 }
 
-# Runs check.sh, or a script in rare/, on behalf of a phase. The child shares the phase's scratch directory, so a backup
-# is extracted only once, and the operator enters its key only once.
+# Runs check.sh, or a script in rare/, from one of phases 1 to 4. The child shares the phase's temporary directory, so a
+# backup is extracted only once, and the operator enters the backup key only once.
 run_script_for_phase() { PLAN_SCRATCH="${SCRATCH}" run_bundle_script "$@"; }
 
 # Runs one step of a script in rare/, the folder for steps that most recoveries skip. A dry run only lists the step.
@@ -2170,6 +2181,7 @@ stop_child_scripts() {
 
 # == data-directory.sh
 
+# Prints the path if it is a directory, and otherwise its nearest parent that exists.
 get_nearest_existing_directory() {
   local path="$1"
   until [[ -d "${path:-/}" ]]; do path="${path%/*}"; done
@@ -2195,8 +2207,8 @@ write_file() {
 }
 
 # == effects.sh
-# Makes sure that the operator has confirmed each effect of a script, such as "host-2 is removed". A dry run lists the
-# effects, and recover.sh shows them. With --apply, the script works out its effects again, and stops at any new one.
+# Makes sure that the operator has confirmed each effect of a script, such as "host-2 is removed". recover.sh shows the
+# effects that a dry run finds. With --apply, the script works them out again, and stops if one is new.
 
 # Exits because something has changed since the operator confirmed. recover.sh then repeats the dry run, and asks again.
 exit_to_confirm_again() {
@@ -2206,8 +2218,8 @@ exit_to_confirm_again() {
   exit 75
 }
 
-# Succeeds if the operator has confirmed this script's effects in recover.sh. Fails in phases 2 to 4, because the
-# operator confirms them together with phase 1. Also fails in a child script, which is confirmed with its parent.
+# Succeeds if the operator has confirmed this script's own effects in recover.sh. Fails in phases 2 to 4, which are
+# confirmed together with phase 1. Also fails in a child script, which is confirmed with its parent.
 has_operator_confirmed_script() {
   can_prompt_operator && ! is_step_of_another_script && has_match -xF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
 }
@@ -2246,8 +2258,8 @@ record_event() {
   record_events "${event}}"
 }
 
-# Records one event for each line of JSON. Until the preflight checks have passed, events are only queued in memory
-# (EVENT_QUEUE). So a dry run records nothing, and neither does a run that fails those checks.
+# Writes events, one line of JSON each, to the log and to syslog. Until the preflight checks have passed, events are
+# only queued in memory (EVENT_QUEUE). So nothing is recorded by a dry run, or by a run that fails those checks.
 record_events() {
   local events="$1"
   local event
@@ -2258,13 +2270,13 @@ record_events() {
   # A colon after the script's name marks the line as an event, unlike an ordinary message that contains JSON.
   while IFS= read -r event; do LOG_NAME="${LOG_NAME}:" log "${event}"; done <<<"${events}" || true
   flush_to_disk "${LOG_FILE}" || true
-  # Errors are not sent to syslog: they may quote database rows, and more people can read syslog than this log.
+  # Errors are not sent to syslog, because they may quote database rows, and syslog has more readers than our log.
   if [[ "${events}" == '{"event":"error"'* ]]; then return 0; fi
   with_timeout 2 logger --tag plan-recovery --size 8192 <<<"${LOG_NAME} ${events//$'\n'/$'\n'${LOG_NAME} }" || true
 } 2>/dev/null
 
-# Logs a command that changes something, and counts it, so that the `end` event can report the number of changes. Each
-# change appends one byte to a file, because a counter variable would miss the changes made in subshells.
+# Logs and counts a command that changes something. The count is reported when the script ends. Each change appends one
+# byte to a file, because a counter variable would miss the changes made in subshells.
 log_change() {
   local command="$1"
   debug "run: ${command}"
@@ -2279,7 +2291,7 @@ report_data_loss() {
 }
 
 # == failures.sh
-# Error handling. A failed query must never be mistaken for the answer "no". So when a query fails, a function that
+# Error handling. A failed query must never be mistaken for the answer "no". After such a failure, a function that
 # prints a value returns an error, and a yes/no function aborts the script. Yes/no functions check the status of every
 # command themselves, because bash disables `set -e` inside a condition.
 
@@ -2288,7 +2300,7 @@ abort() {
   local status="$?"
   if ((status == 0)); then status=1; fi
   if ((BASHPID != ${JOB_PID:-$$})); then exit "${status}"; fi
-  report_failed_read "${status}" "${BASH_LINENO[0]}"
+  exit_after_failed_query "${status}" "${BASH_LINENO[0]}"
 }
 
 # Succeeds if an exit status is one that `die` uses (64 to 78), which means that the error has already been printed.
@@ -2298,7 +2310,7 @@ is_die_exit_status() {
 }
 
 # Exits after a query has failed. The error names the value that could not be read, and the step that is unfinished.
-report_failed_read() {
+exit_after_failed_query() {
   local status="$1" line="$2"
   local subject='an answer' cause="status ${status}" caller="${FUNCNAME[2]}" option=''
   local -a code etcd_failure=()
@@ -2332,11 +2344,10 @@ has_exit_status() {
   ((actual == expected)) || return "${actual}"
 }
 
-# Tells a program's negative answer, such as "not found", from a malfunction. Succeeds if the program has succeeded or
-# has given a negative answer. The first argument is a regular expression for such answers, and is matched against
-# "STATUS OUTPUT" in lower case. An operating system error, such as a full disk, is always a malfunction, because it
-# often makes a program also report invalid input.
-has_expected_outcome() {
+# Succeeds if a program has worked, even if its answer was negative, such as "not found". Fails on a malfunction. The
+# first argument is a regular expression for the negative answers. It is matched against "STATUS OUTPUT" in lower case.
+# A system error, such as a full disk, is always a malfunction, even if the program also reports invalid input.
+has_valid_answer() {
   local no="$1" status="$2" output="$3"
   if ((status == 0)); then return 0; fi
   if ((status > 128)) || is_out_of_resources_error "${output}" || is_permission_or_io_error "${output}"; then
@@ -2359,8 +2370,8 @@ is_permission_or_io_error() {
   [[ "${output,,}" =~ ${pattern} ]]
 }
 
-# Exits with the error message of a program that failed unexpectedly. If the program was killed, timed out or printed
-# nothing, only returns its status. Partial output is not shown, because it may contain secrets.
+# Exits with the error message of a program that failed unexpectedly. Returns the status instead if the program was
+# killed, timed out or printed nothing. The partial output of such a program is not shown, because it may have secrets.
 report_program_failure() {
   local command="$1" status="$2" output="$3"
   if ((status > 128 || status == 124)) || [[ -z "${output}" ]]; then return "${status}"; fi
@@ -2372,10 +2383,10 @@ report_program_failure() {
 }
 
 # Reports a program's failure as an error, unless the failure only means "no". The first argument is a regular
-# expression that matches "STATUS OUTPUT" for such a negative answer (see has_expected_outcome).
-report_unexpected_outcome() {
+# expression that matches "STATUS OUTPUT" for such a negative answer (see has_valid_answer).
+report_if_malfunction() {
   local no="$1" command="$2" status="$3" output="$4"
-  has_expected_outcome "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
+  has_valid_answer "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
 }
 
 # Runs a command as a yes/no check, and returns 0 for yes and 1 for no. The first argument is a regular expression for
@@ -2384,16 +2395,16 @@ is_successful() {
   local no="$1" command=("${@:2}")
   local output status=0
   output=$("${command[@]}" 2>&1) || status=$?
-  report_unexpected_outcome "${no}" "${command[*]}" "${status}" "${output}" || abort
+  report_if_malfunction "${no}" "${command[*]}" "${status}" "${output}" || abort
   ((status == 0))
 }
 
-# Runs a command and prints its output. The first argument is a pattern for harmless failures, which return 0.
+# Runs a command and prints its output. Ignores a failure if "STATUS OUTPUT" matches the regex in the first argument.
 get_output_allowing_failure() {
   local no="$1" command=("${@:2}")
   local output status=0
   output=$("${command[@]}" 2>&1) || status=$?
-  report_unexpected_outcome "${no}" "${command[*]}" "${status}" "${output}" || return
+  report_if_malfunction "${no}" "${command[*]}" "${status}" "${output}" || return
   printf '%s\n' "${output}"
 }
 
@@ -2413,12 +2424,12 @@ take_lock() {
 # Rule: the scripts use these functions in place of those three commands.
 
 # Prints attributes of a file, in a format of find -printf. Follows symbolic links.
-describe_file() {
+get_file_attributes() {
   local format="$1" files=("${@:2}")
   find -L "${files[@]}" -maxdepth 0 -printf "${format}\n"
 }
 
-get_file_size() { describe_file %s "$1"; }
+get_file_size() { get_file_attributes %s "$1"; }
 
 # Flushes the contents of files, or the entries of directories, so that they survive a power cut.
 flush_to_disk() { with_timeout 600 sync --data -- "$@"; }
@@ -2431,9 +2442,9 @@ flush_tree_to_disk() {
 # == heartbeat.sh
 # Prints "Still working" whenever a script has printed nothing for a while, so that it does not appear to hang.
 
-# Starts the background process that prints "Still working", unless a parent script has already done so. A subshell
-# starts the process, so that it is not a child of this shell. With such a child, even a disowned one, `wait` could
-# hang: when bash misses the exit of a job, it keeps waiting as long as any child is left.
+# Starts the background process that prints "Still working", unless a parent script has already done so. The process is
+# started from a subshell, because a direct child, even a disowned one, could make `wait` hang. When bash misses the
+# exit of a job, it keeps waiting as long as any child is left.
 start_heartbeat() {
   if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then return 0; fi
   mkfifo -- "${SCRATCH}/heartbeat"
@@ -2446,8 +2457,8 @@ start_heartbeat() {
   export PLAN_HEARTBEAT_FD
 }
 
-# Kills the process that prints "Still working", and waits for it to exit. This watches /proc/PID/cwd, which disappears
-# at once. The PID itself may remain for seconds, until init reaps the process.
+# Kills the process that prints "Still working", and waits for it to exit. The exit is detected by /proc/PID/cwd, which
+# disappears at once. The PID itself may remain for seconds, until init reaps the process.
 stop_heartbeat() {
   local deadline=$((SECONDS + 3))
   if [[ -z "${HEARTBEAT_PID:-}" ]]; then return 0; fi
@@ -2518,14 +2529,14 @@ query_each_in_parallel() {
 
 # == network.sh
 
-# Prints the IP addresses of a host name or address. Prints nothing if the name is unknown, and also if no name server
-# answers. To test whether a host is up, use look_up_host, which tells those two cases apart.
+# Prints the IP addresses of a host name or address. Prints nothing if the name is unknown, or if no name server
+# answers. Before testing whether a host is up, use look_up_host instead, which exits if no name server answers.
 get_ip_addresses() {
   local address="$1"
   local entries not_found=2 timed_out=124
   if ! is_host_name "${address}"; then
     printf '%s\n' "${address}"
-  elif entries=$(call_resolver getent ahosts "${address}"); then
+  elif entries=$(run_with_short_dns_timeout getent ahosts "${address}"); then
     awk '!seen[$1]++ { print $1 }' <<<"${entries}"
   else
     has_exit_status "${not_found}" || has_exit_status "${timed_out}"
@@ -2546,7 +2557,7 @@ look_up_host() {
 
 # Runs a program that looks up a host name. The outage may have taken down a name server too, so the resolver is told to
 # try the next name server after 1 s instead of 5 s.
-call_resolver() {
+run_with_short_dns_timeout() {
   local seconds=$((${WAIT_FACTOR:-1} < 5 ? ${WAIT_FACTOR:-1} : 5))
   RES_OPTIONS="attempts:5 timeout:${seconds}" with_timeout 30 "$@"
 }
@@ -2557,13 +2568,13 @@ is_host_name() {
   [[ ! "${address}" =~ ^[0-9.]*$|: ]]
 }
 
-# Succeeds if the resolver says that a host name does not exist. getent fails in the same way when no name server
-# answers. So this tries to connect with bash instead, whose error message gives the reason.
+# Succeeds if the resolver says that a host name does not exist. getent cannot tell an unknown name from a dead name
+# server. So this tries to connect with bash instead, whose error message gives the reason.
 is_name_unknown() {
   local name="$1"
   local error
   # shellcheck disable=SC2016  # expanded by the inner bash
-  error=$(call_resolver bash -c '</dev/tcp/"$0"/"$1"' "${name}" 0 2>&1) || true
+  error=$(run_with_short_dns_timeout bash -c '</dev/tcp/"$0"/"$1"' "${name}" 0 2>&1) || true
   [[ "${error}" =~ 'Name or service not known'|'No address associated' ]]
 }
 
@@ -2593,8 +2604,8 @@ probe_port() {
   echo "${best}"
 }
 
-# Prints `open`, `refused` or `silent` (no answer) for a port. An error on this machine makes the function fail instead.
-# Printing `silent` would be unsafe then, because the server would appear to be down although it may have quorum.
+# Prints `open`, `refused` or `silent` (no answer) for a port. Fails if the error is on this machine. Printing `silent`
+# would be unsafe then, because a server that has quorum would appear to be down.
 probe_ip_address() {
   local ip_address="$1" port="$2" seconds="$3"
   local error status=0
@@ -2655,8 +2666,8 @@ http_request() {
 }
 
 # Succeeds if the last curl command failed because of the server, the network or a certificate. Other failures, such as
-# a full disk, say nothing about the server. An unreadable local certificate counts as a certificate failure, so that
-# the scripts go on and let this machine join. That case arises on a new machine, or after a power cut.
+# a full disk, say nothing about the server. A local certificate that curl cannot read also counts. That is common on a
+# new machine or after a power cut, and must not stop the scripts that join the machine to the cluster.
 is_http_or_network_error() {
   local status="$?"
   case "${status}" in
@@ -2718,7 +2729,7 @@ set_option() {
   OPTIONS["${flag}"]="${value}"
 }
 
-# Prints those of the given flags that this script was called with, and their values, one word per line.
+# Prints each flag in the arguments that is also on this script's command line, with its value. One word per line.
 list_given_options() {
   local flag
   for flag in "$@"; do
@@ -2733,7 +2744,7 @@ is_step_of_another_script() { [[ -n "${PLAN_LOCK_FD:-}" ]]; }
 
 # == output.sh
 
-# Messages go to descriptor 3, so that command substitutions never capture them. A closed terminal is not an error.
+# Prints a message with the time. It goes to descriptor 3, so that $(...) never captures it. Write errors are ignored.
 print_line() {
   local text="$1"
   if has_session_dropped; then return 0; fi
@@ -2798,7 +2809,7 @@ request_prompt_for_option() {
 }
 
 # Prints a problem and exits, so that recover.sh asks the operator for the value of a missing option. Returns instead if
-# the option was given, or if recover.sh cannot prompt. The caller then reports the problem as an error.
+# the option was given, or if recover.sh cannot prompt. The caller must then report the problem as an error.
 exit_to_prompt_for_option() {
   local problem="$1" flag="$2" suggestion="$3"
   if ! can_prompt_operator || [[ -n "${OPTIONS["${flag}"]:-}" ]]; then return 0; fi
@@ -2807,7 +2818,7 @@ exit_to_prompt_for_option() {
   exit 78
 }
 
-# Prints advice for the operator. Under recover.sh, the advice is only logged, because recover.sh ends with its own.
+# Prints advice, such as what to run next. Under recover.sh, only logs it, because recover.sh gives its own advice.
 advise() {
   local text="$1"
   if is_run_by_recover_sh; then debug "${text}"; else info "${text}"; fi
@@ -2834,9 +2845,9 @@ report_error() {
 # == processes.sh
 # Ends the background jobs when a script exits. Their subshells are ended too, because a job does not forward signals.
 
-# Terminates all background jobs. Every process is suspended first, so that none can start a new process, or report
-# another's termination as a failure.
-stop_jobs() {
+# Terminates all background jobs. All their processes are suspended first. Otherwise one of them could start a new
+# process, or report the termination of another as a failure.
+stop_background_jobs() {
   local running pid frozen
   local -a pids
   running=$(jobs -p)
@@ -2861,10 +2872,10 @@ freeze_process_tree() {
 
 # == prompts.sh
 
-# Like `read`, for a line that the operator types. It fails at the end of the input, and after an hour.
+# Reads a line that the operator types, with the arguments of `read`. Fails at end of input, or after an hour.
 read_typed_line() {
   local question status=0
-  # Lock a file during the prompt, so that other scripts can see why this one is waiting (require_no_open_prompt).
+  # Lock a file during the prompt, so that other scripts can tell that this script is waiting for an answer.
   if [[ -n "${SHARED_SCRATCH:-}" ]]; then
     exec {question}>"${SHARED_SCRATCH}/question"
     echo "${BASHPID}" >&"${question}"
@@ -2892,7 +2903,7 @@ require_no_open_prompt() {
   done
 }
 
-# Succeeds if the operator types the given word. On a terminal, any other answer except no repeats the prompt.
+# Prompts the operator, and succeeds if the answer is the given word. On a terminal, asks until it is that word or "no".
 ask_to_confirm() {
   local word="$1" prompt="$2"
   local typed
@@ -2910,8 +2921,8 @@ is_answer_no() {
 
 # == sudo.sh
 
-# Puts sudo before each command in a message, so that an operator who used sudo can paste the command. Reads the message
-# from standard input, and prints it. Error and progress lines stay unchanged, because they only quote commands.
+# Reads a message from standard input, and prints it with sudo before each command, ready for the operator to paste.
+# Error and progress lines stay unchanged, because the commands in them are not meant to be run.
 add_sudo() {
   local commands='bash [^ 0-9-]|journalctl |fuser |kill [0-9]|ss -|ssh [^ ]+ true|ip (address|route) add '
   commands+="|$(get_service_command_pattern)" || return
@@ -2941,7 +2952,7 @@ get_service_command_pattern() {
 # Rule: once sudo has lost the operator's terminal, a script stops printing, and cancels any prompt. The log still gets
 # every line.
 
-# Finds the sudo process, as the nearest ancestor on another terminal, and exports its PID in PLAN_TERMINAL_RELAY.
+# Exports the PID of sudo in PLAN_TERMINAL_RELAY. sudo is taken to be the nearest ancestor process on another terminal.
 find_sudo_process() {
   local pid="$$" own_terminal='' parent terminal
   if [[ -n "${PLAN_TERMINAL_RELAY:-}" || ! -t 3 ]]; then return 0; fi
@@ -2982,7 +2993,7 @@ get_uptime() {
 
 # Runs a program with a time limit in seconds, such as 1.3, and returns 124 if the limit is reached. No other function
 # calls `timeout`. The program gets its own process group, so it survives the SIGHUP of a dropped SSH session. It runs
-# in the background, because bash handles Ctrl-C at once only during `wait`.
+# in the background, because bash would delay the handling of Ctrl-C during a foreground command.
 with_timeout() {
   local seconds="$1"
   local tenths started ended status=0
@@ -2994,7 +3005,7 @@ with_timeout() {
   # process group, because older releases of uutils' timeout would leave the program running.
   if ((BASHPID != $$)); then trap 'kill -- "$!" "-$!" 2>/dev/null || true; exit 130' INT TERM; fi
   wait "$!" || status=$?
-  # Some versions of `timeout` report a timeout as 125 or 137. A program can exit that way too, so check the time.
+  # Some versions of `timeout` report a timeout as 125 or 137. Those have other causes too, so check the elapsed time.
   if ((status == 125 || status == 137)); then
     read -r ended _ </proc/uptime
     if ((10#${ended/./} - 10#${started/./} >= tenths * 10)); then status=124; fi
@@ -3065,7 +3076,7 @@ get_deadline() {
 }
 
 # Prints how long ago a Unix time was, such as "3 h 12 min".
-get_age() {
+format_time_since() {
   local epoch="$1"
   local now
   now=$(date +%s)
@@ -3101,11 +3112,11 @@ use_bundled_tools() {
 }
 
 # Verifies the checksums of the bundled tools. Hashing takes about a second, which would prolong the outage in phases 2
-# to 4. So the scripts that recover.sh starts skip the hashing if no file's inode or change time has changed.
+# to 4. So a script skips the hashing if its parent, such as recover.sh, has done it and no file has changed since.
 require_bundled_tool_checksums() {
   local folder="$1" architecture="$2" expected="$3"
   local files found
-  if files=$(describe_file '%p %D %i %s %C@' "${BUNDLED_TOOLS_DIR}"/* 2>&1) \
+  if files=$(get_file_attributes '%p %D %i %s %C@' "${BUNDLED_TOOLS_DIR}"/* 2>&1) \
     && [[ "${PLAN_VERIFIED_TOOLS:-}" == "${expected} ${files}" ]]; then
     return
   fi
@@ -3128,7 +3139,7 @@ require_executable_tools() {
     die 69 "cannot execute ${unusable:-the tools in ${directory}}" \
       'copy the bundle to a file system without noexec, such as /root, and run: chmod 755 tools/*/*'
   fi
-  # A policy such as fapolicyd's can forbid execution although the file modes and the mount allow it, so try each tool.
+  # Try to run each tool, because a security policy such as fapolicyd's can block even an executable file.
   for name in 'age' 'etcd' 'etcdctl' 'etcdutl' 'jq'; do
     if [[ ! -e "${directory}/${name}" ]]; then continue; fi
     status=0
@@ -3149,12 +3160,14 @@ print_version() {
 require_commands() {
   local name
   for name in "$@"; do
-    if ! type -P "${name}" >/dev/null; then die 69 "${name} is not installed" "install it in one of ${PATH}"; fi
+    if ! type -P "${name}" >/dev/null; then
+      die 69 "${name} is not installed" "install it in one of these directories: ${PATH}"
+    fi
   done
 }
 
-# Exits if any of the programs below is BusyBox's version, which lacks options that the scripts use. This is checked
-# first, because the resulting errors would look like a lock conflict or a damaged file.
+# Exits if any of the programs below is BusyBox's version, which lacks options that the scripts use. This check runs
+# first, because BusyBox's errors would otherwise look like a lock conflict or a damaged file.
 require_no_busybox() {
   local busybox name path
   local -a applets=()
@@ -3177,7 +3190,7 @@ main() {
     exit 0
   fi
   preflight
-  assess_planned_effects
+  list_effects_to_confirm
   if is_dry_run; then
     show_steps
     exit 3
@@ -3191,8 +3204,8 @@ main() {
   advise "Done. Next: ${NEXT}"
 }
 
-# Prints a step's title and calls the step's function. A dry run prints the title and the step's possible changes
-# instead. A title may have further lines with details. A dry run then prints those lines in place of the changes.
+# Prints a step's title and calls the step's function. A dry run does not call the function, but lists the changes that
+# it may make. If the title has further lines with details, a dry run prints those lines instead of the changes.
 step() {
   local title line
   local -a plan
@@ -3208,8 +3221,8 @@ step() {
     for line in "${plan[@]}"; do print_dry_run_detail "    ${line}"; done
     if ((${#plan[@]} == 0)); then show_planned_changes "$*"; fi
   else
-    # Under recover.sh, drop the end of the title, from the word "If". That part describes an action that may not be
-    # needed. The step reports the action itself if it happens.
+    # Under recover.sh, cut the title off at the word "If". The rest describes an action that may not be needed, and
+    # the step prints its own message if it takes that action.
     if is_run_by_recover_sh; then line="${title%%If *}"; else line="${title}"; fi
     if [[ -n "${line}" ]]; then print_line "${line%. }"; fi
     for line in "${plan[@]}"; do info "  ${line}"; done
@@ -3240,8 +3253,8 @@ print_title() {
   fi
 }
 
-# Prints the title of the section of AUDIT.md that describes this script. Does so only under recover.sh, and only if the
-# previous script had a different title.
+# Prints the heading under which AUDIT.md, the review document, describes this script. The heading is printed only under
+# recover.sh, and only if the previous script had a different heading.
 print_review_section_title() {
   local last
   if ! is_run_by_recover_sh; then return 0; fi
@@ -3253,9 +3266,9 @@ print_review_section_title() {
 
 is_dry_run() { [[ -z "${OPTIONS[--apply]:-}" ]]; }
 
-# Lists this run's effects on each host and database, for the operator to confirm. The work is done by the script's own
-# describe_effects function, if it has one. That function also sets IRREVERSIBLE to what this run cannot undo.
-assess_planned_effects() {
+# Lists this run's effects on each host and database, for the operator to confirm. This calls the script's own
+# describe_effects function, if there is one. That function also sets IRREVERSIBLE to what this run cannot undo.
+list_effects_to_confirm() {
   if ! declare -F describe_effects >/dev/null || is_step_of_another_script; then return 0; fi
   if is_dry_run || has_operator_confirmed_script; then
     IRREVERSIBLE=''
@@ -3282,7 +3295,7 @@ move_log_to_disk() {
 }
 
 # Records the script's errors, its exit status and its number of changes as events.
-end_run() {
+log_end_of_run() {
   local status="$1"
   local changes errors
   changes=$(<"${CHANGE_COUNT_FILE}") errors=$(<"${ERROR_FILE}")
@@ -3303,7 +3316,7 @@ begin_run() {
   SHARED_SCRATCH="${SCRATCH}" # a background job replaces SCRATCH with a directory of its own
   # shellcheck disable=SC2034  # check.sh records no events
   LOG_FILE="${SCRATCH}/log" EVENT_QUEUE="${SCRATCH}/events"
-  ERROR_FILE="${SCRATCH}/errors" CHANGE_COUNT_FILE="${SCRATCH}/changes" # end_run reports their contents
+  ERROR_FILE="${SCRATCH}/errors" CHANGE_COUNT_FILE="${SCRATCH}/changes" # recorded as events on exit
   : >"${ERROR_FILE}"
   : >"${CHANGE_COUNT_FILE}"
   trap 'clean_up "$?"' EXIT
@@ -3314,7 +3327,7 @@ begin_run() {
 
   find_sudo_process
   start_heartbeat
-  SCRATCH="${PLAN_SCRATCH:-${SCRATCH}}" # a script that a phase has started shares that phase's directory
+  SCRATCH="${PLAN_SCRATCH:-${SCRATCH}}" # a child script of a phase shares the phase's temporary directory
   require_no_busybox
   if declare -F select_hosts >/dev/null; then select_hosts; fi
   LOG_NAME="${JOB}${TARGET:+:${TARGET}}@${HOST}"
@@ -3325,7 +3338,7 @@ begin_run() {
   load_new_addresses .
 }
 
-# Logs and runs a command that changes something. Its output is shown only if it fails.
+# Logs and runs a command that changes something. The command's output is shown only if it fails.
 run() {
   local running_command # the ERR trap prints this if the command fails
   printf -v running_command '%q ' "$@"
@@ -3345,7 +3358,7 @@ report_failed_command() {
     if ((status == 124)); then retry+=". It timed out: to wait longer, add --wait-factor $((4 * WAIT_FACTOR))"; fi
     die 1 "command failed with status ${status}: ${failed_command% }" "correct the cause, then ${retry}"
   fi
-  report_failed_read "${status}" "${line}"
+  exit_after_failed_query "${status}" "${line}"
 }
 
 # Handles Ctrl-C and SIGTERM: tells the operator how to continue, and exits.
@@ -3363,19 +3376,19 @@ clean_up() {
   trap '' TERM # a second signal would interrupt the cleanup
   set +e
   if ((status == 70)); then status=1; fi # die exits with 70 in place of 1
-  stop_jobs
+  stop_background_jobs
   for hook in "${EXIT_HOOKS[@]}"; do "${hook}" "${status}"; done
   for hook in "${SHARED_SCRATCH}"/exit-hook.*; do # hooks that subshells have registered
     if [[ -e "${hook}" ]]; then "${hook##*.}"; fi
   done
   stop_heartbeat
-  end_run "${status}"
+  log_end_of_run "${status}"
   rm -rf -- "${SHARED_SCRATCH:?}"
   exit "${status}"
 } 2>/dev/null
 
-# Locks the data directory and makes it the working directory. Child processes inherit the lock. So if the script is
-# killed, a tool that it left running still keeps a new run from starting.
+# Locks the data directory and makes it the working directory. Child processes inherit the lock. So even if this script
+# is killed, no new run can start until the programs that it started have exited.
 lock_and_enter_data_dir() {
   local directory
   directory=$(get_nearest_existing_directory "${DATA_DIR}")
@@ -3384,10 +3397,10 @@ lock_and_enter_data_dir() {
   if ! take_lock 10 "${LOCK_FD}"; then
     require_no_open_prompt
     die 75 'another recovery script, or a tool that it started, is running on this machine' \
-      "wait for it (fuser -v ${directory@Q} lists it), then run this script again"
+      "wait for that process to exit (fuser -v ${directory@Q} lists it), then run this script again"
   fi
   if [[ ! -d "${DATA_DIR}" ]]; then
-    mkdir -- "${SHARED_SCRATCH}/empty" # on a new machine, relative paths must not match any file
+    mkdir -- "${SHARED_SCRATCH}/empty" # no data directory yet: work in an empty one, where no file is found
     directory="${SHARED_SCRATCH}/empty"
   fi
   cd -P -- "${directory}"
@@ -3401,5 +3414,5 @@ SELF=$(readlink -f -- "$0")
 RUN_DIR=''            # this recovery's state directory, plan-recovery/PLAN-N; a preflight check sets it
 TARGET=''             # the host that the script acts on, if that is not this host
 EXIT_HOOKS=()         # functions that are called with the exit status
-declare -A OPTIONS=() # the command line, by flag
+declare -A OPTIONS=() # maps each given command-line flag to its value
 main "$@"

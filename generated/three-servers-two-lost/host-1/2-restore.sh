@@ -129,7 +129,7 @@ declare IRREVERSIBLE=''
 # ---- main: the preflight checks, then the steps.
 
 preflight() {
-  continue_current_recovery
+  require_finished_phase_1
   exit_if_phase_done
   require_host_and_etcd_credentials
   require_etcd_tools 'etcdutl'
@@ -172,9 +172,10 @@ swap_in_restored_data() {
 
 # == changes.sh
 
-# Prints the changes that a step may make, with current addresses and values filled in. An empty argument means all
-# steps. Each row of CHANGES has the form FUNCTION|OPTION|CONDITIONS|CHANGE, where OPTION is a flag that the change
-# needs. For a single step, the conditions are left out, because a dry run shows a step only when they are met.
+# Prints the changes that this script may make, with current addresses and values filled in. Pass a step's command to
+# print only that step's changes, or '' to print all changes with their conditions. A dry run needs no conditions,
+# because it shows only the steps that would run.
+# Each row of CHANGES is FUNCTION|OPTION|CONDITIONS|CHANGE. A row with an OPTION is skipped unless that flag was given.
 show_planned_changes() {
   local step_command="$1"
   local row name flag conditions change
@@ -210,11 +211,11 @@ fill_in_variables() {
 }
 
 # == new-addresses.sh
-# A host has "moved" if its IP address differs from the inventory's. Each script begins by writing the new address into
-# its variables, so that other functions need not handle moves.
+# A host has "moved" if its IP address differs from the inventory's. Each script first writes the new addresses into its
+# variables, so that other functions need not handle moves.
 #
 # A script learns of moves from --address and --moved, from the API's list of hosts, and from plan-recovery/addresses.
-# Each script saves the moves that it knows of in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
+# Each script saves the known moves in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
 
 has_any_address_changed() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
 
@@ -239,7 +240,7 @@ replace_former_addresses() {
 # State in $RUN_DIR: attempt, before, copying, id, prepare
 
 # == set-aside.sh
-# A recovery deletes no data. Whatever it replaces is moved to RUN_DIR/before, from where a rollback can put it back.
+# A recovery deletes no data. It moves the old files into the directory RUN_DIR/before, so a rollback can put them back.
 
 # Moves files or directories from the data directory into RUN_DIR/before. Nothing there is overwritten: if an earlier
 # attempt has already used the name, the file goes to RUN_DIR/attempt-N instead.
@@ -267,6 +268,7 @@ copy_for_rollback() {
   done
 }
 
+# Copies a file or directory so that the copy appears complete or not at all, even across a power cut.
 copy_atomically() {
   local source="$1" target="$2"
   run rm -rf -- "${RUN_DIR:?}/copying"
@@ -285,12 +287,12 @@ copy_atomically() {
 
 # Exits unless phase 1 has finished here with this bundle, and has not been rolled back or superseded.
 # Sets RUN_DIR and RECOVERY_ID.
-continue_current_recovery() {
+require_finished_phase_1() {
   local current
   select_current_recovery_dir
   current=$(get_current_recovery_dir plan-recovery)
   if [[ -n "${current}" && "${current}" != "${RUN_DIR}" ]]; then
-    die 78 'phase 1 was run from another bundle' "continue with that bundle, or run ${PREPARE_SCRIPT} first"
+    die 78 'phase 1 was run from another bundle' "continue with the bundle that ran phase 1, or run ${PREPARE_SCRIPT} first"
   elif is_recovery_abandoned; then
     die 78 'the recovery that phase 1 began was rolled back or superseded' "run ${PREPARE_SCRIPT} first"
   elif ! has_marker_file id || { ! has_finished_job "${RUN_DIR}" prepare && ! has_started_restored_cluster; }; then
@@ -309,8 +311,8 @@ load_phase_1_checkpoint() {
   read -r APPLIED_PLAN APPLIED_UPTIME ORIGINAL_DIGEST <"${RUN_DIR}/prepare.${HOST}.done"
 }
 
-# Exits successfully if this phase is already done, or if the Control Plane has been started on the restored data.
-# Phases 2 and 3 modify the data files directly, so they must never run again after that start.
+# Exits with status 0 if this phase is already done, or if the Control Plane has been started on the restored data.
+# Phases 2 and 3 modify etcd's files directly, so they must never run once the Control Plane has used those files.
 exit_if_phase_done() {
   if has_started_restored_cluster; then exit_already_done; fi
   exit_if_done
@@ -326,6 +328,7 @@ has_marker_file() {
   [[ -e "${RUN_DIR}/${name}" ]]
 }
 
+# Tells the operator that this script has nothing left to do, and exits with status 0.
 exit_already_done() {
   if [[ -n "${PLAN_SCRATCH:-}" ]]; then exit 0; fi # the calling phase prints the message
   if is_run_by_recover_sh; then info 'Already done'; else info "Already done. Next: ${NEXT}"; fi
@@ -338,17 +341,17 @@ exit_if_done() {
 }
 
 # Succeeds if this bundle may continue the recovery with the given ID. The recovery must have begun on RECOVERY_HOST,
-# with this bundle or with a bundle that differs only in its timeouts. Such bundles have different IDs (PLAN), but share
-# the digest PLAN_FAMILY, which is part of each new recovery ID.
+# with this bundle or with a bundle that differs only in its timeouts. Changing a timeout changes a bundle's ID (PLAN),
+# but not its digest PLAN_FAMILY. So each new recovery ID includes that digest.
 is_recovery_of_this_bundle() {
   local recovery_id="$1"
   [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ ]] \
     || [[ "${recovery_id}" =~ ^"${CLUSTER}-${RECOVERY_HOST}"-[0-9a-f]+-[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
 }
 
-# Lets a bundle that was recompiled with other timeouts continue a recovery in progress. Recovery directories are named
-# after PLAN, the bundle's ID. So this sets PLAN to the ID of the bundle that began the recovery.
-use_plan_id_of_current_recovery() {
+# Sets PLAN, the bundle's ID, to the ID of the bundle that began the current recovery. Recovery directories are named
+# after PLAN. So a bundle that was recompiled with other timeouts needs the earlier ID to continue that recovery.
+use_bundle_id_of_current_recovery() {
   local directory
   directory=$(get_current_recovery_dir plan-recovery)
   if [[ "${directory}" =~ -[0-9]+$ ]] && is_recovery_of_this_bundle "$(<"${directory}/id")"; then
@@ -360,7 +363,7 @@ use_plan_id_of_current_recovery() {
 # Sets RUN_DIR to this bundle's highest-numbered recovery directory, plan-recovery/PLAN-N. If none exists, N is 1.
 select_latest_recovery_dir() {
   local directory latest=1
-  use_plan_id_of_current_recovery
+  use_bundle_id_of_current_recovery
   for directory in "plan-recovery/${PLAN}"-*; do
     if [[ "${directory#"plan-recovery/${PLAN}-"}" =~ ^[1-9][0-9]*$ ]] && ((BASH_REMATCH[0] > latest)); then
       latest="${BASH_REMATCH[0]}"
@@ -372,7 +375,7 @@ select_latest_recovery_dir() {
 # Sets RUN_DIR to the directory of the latest recovery on this host, provided that this bundle began it. Otherwise uses
 # this bundle's highest-numbered recovery directory.
 select_current_recovery_dir() {
-  use_plan_id_of_current_recovery
+  use_bundle_id_of_current_recovery
   RUN_DIR=$(get_current_recovery_dir plan-recovery)
   if [[ "${RUN_DIR}" != "plan-recovery/${PLAN}"-* ]]; then select_latest_recovery_dir; fi
 }
@@ -386,11 +389,11 @@ require_matching_recovery_number() {
 }
 
 # == progress.sh
-# Works out how far a recovery has come on this host, from the marker files in its directory. Several files can each
-# prove that a stage was reached, so deleting one by accident does not repeat the stage. The file names of earlier
-# releases are recognized too.
+# Works out how far a recovery has come on this host, from the marker files in the recovery's directory. Any one of
+# several files proves that a stage was reached. So a stage is not repeated if someone deletes a file by accident. The
+# file names of earlier releases are recognized too.
 
-# Succeeds if any of the given jobs (kinds of script, such as `verify`) has finished in a recovery's directory.
+# Succeeds if a recovery's directory shows that any of the given jobs has finished. A job is a script, such as `verify`.
 has_finished_job() {
   local directory="$1" job
   for job in "${@:2}"; do
@@ -456,20 +459,20 @@ get_recovery_stage() {
   fi
 }
 
-# Succeeds if phase 4 has allowed the Control Plane to start on this host, by creating the start guard's directory,
-# joined/RECOVERY_ID. Rejoining hosts create that directory too. So this also requires the file `source`, which only the
-# recovery host has.
+# Succeeds if phase 4 has allowed the Control Plane to start on this host. Phase 4 does so by creating the directory
+# joined/RECOVERY_ID for the start guard. Hosts that rejoin create that directory too. So this function also looks for
+# the marker file `source`, which only the recovery host has.
 has_allowed_restored_etcd_start() {
   local directory="$1"
   [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
 }
 
-# Prints the directory of the latest recovery under plan-recovery/, or nothing. Any bundle may have begun that recovery.
-# "Latest" goes by modification time, because recovery numbers restart at 1 on a rebuilt recovery host.
+# Prints the directory of the latest recovery under plan-recovery/, whichever bundle began it, or nothing. Recoveries
+# are compared by modification time, because their numbers restart at 1 on a rebuilt recovery host.
 get_current_recovery_dir() {
   local parent="$1"
   local directory current=''
-  for directory in "${parent}"/*-[0-9]*; do # the pattern skips snapshots/, which may be a hung mount
+  for directory in "${parent}"/*-[0-9]*; do # avoids snapshots/, which may be a network mount that hangs
     if [[ ! -e "${directory}/id" || -e "${directory}/superseded" ]]; then continue; fi
     if [[ -z "${current}" || "${directory}/id" -nt "${current}/id" ]]; then current="${directory}"; fi
   done
@@ -509,17 +512,17 @@ has_started_restored_cluster() { has_recovery_stage started finished; }
 require_host_and_etcd_credentials() {
   require_expected_host_and_tools
   require_commands 'etcdctl'
-  require_credentials "${DATA_DIR}" "run this script on ${HOST}; on a new machine, run: bash recover.sh"
+  require_own_etcd_credentials "${DATA_DIR}" "run this script on ${HOST}; on a new machine, run: bash recover.sh"
 }
 
 # Exits unless the etcd credentials in the data directory, or in an extracted backup, are this host's own. Exports the
 # credentials for etcdctl.
-require_credentials() {
+require_own_etcd_credentials() {
   local directory="$1" fix="$2"
   local damage
   damage=$(describe_damaged_credentials "${directory}")
   if [[ -n "${damage}" ]]; then
-    require_ca_certificate "${directory}"
+    require_intact_ca_certificate "${directory}"
     die 78 "${damage}" "${fix}"
   elif ! load_credentials "${directory}"; then
     die 78 "${directory}/generated.config.json is missing or has no etcd credentials" "${fix}"
@@ -530,8 +533,8 @@ require_credentials() {
   fi
 }
 
-# Prints an error message that names the empty or truncated credential files in a data directory, or nothing. The
-# Control Plane does not fsync these files, so a power cut soon after a join can damage them.
+# Prints an error message if any credential file in a data directory is empty or truncated. The Control Plane does not
+# fsync these files, so a power cut soon after the host has joined can damage them.
 describe_damaged_credentials() {
   local directory="$1"
   local damaged
@@ -540,8 +543,8 @@ describe_damaged_credentials() {
   echo "the credentials in ${directory} are empty or incomplete (${damaged}), so the Control Plane cannot start here. A power cut soon after a join can cause this"
 }
 
-# Exits if ca.crt is the only damaged credential file. The fix is simple then, because any other host has the same file.
-require_ca_certificate() {
+# Exits if ca.crt is the only damaged credential file. That case has a simple fix: copy the file from any other host.
+require_intact_ca_certificate() {
   local directory="$1"
   local damaged
   damaged=$(list_damaged_credential_files "${directory}")
@@ -551,6 +554,7 @@ require_ca_certificate() {
   fi
 }
 
+# Prints the names of the empty or truncated credential files in a data directory, separated by commas.
 list_damaged_credential_files() {
   local directory="$1"
   local file damaged=''
@@ -591,7 +595,7 @@ load_credentials() {
 require_expected_host_and_tools() {
   require_commands jq curl openssl getent ip
   require_base_tools
-  require_service_manager
+  require_orchestrator_installed
   require_host_address
   require_machine_id
 }
@@ -608,8 +612,8 @@ require_host_address() {
   require_hairpin_nat
 }
 
-# Exits if /etc/machine-id differs from the inventory's ID for this host. A replacement machine has a different ID, so a
-# machine without credentials is not checked. Once it has joined, the ID saved by record_machine_id is accepted too.
+# Exits if /etc/machine-id differs from the inventory's ID for this host. There are two exceptions, both for replacement
+# machines. A machine without credentials is not checked, and the ID saved by record_machine_id is accepted too.
 require_machine_id() {
   local actual='missing' recorded='none'
   if [[ -z "${MACHINE_ID}" ]] || ! has_generated_config .; then return; fi
@@ -624,12 +628,12 @@ require_machine_id() {
 # == swarm/service.sh
 
 # Exits if Docker, which runs the Control Plane, is not installed.
-require_service_manager() { require_commands 'docker'; }
+require_orchestrator_installed() { require_commands 'docker'; }
 
 # Prints running or stopped for this host's Control Plane.
 get_service_state() {
   local containers
-  containers=$(get_containers) || return
+  containers=$(get_control_plane_containers) || return
   if [[ -n "${containers}" ]]; then echo running; else echo stopped; fi
 }
 
@@ -649,14 +653,14 @@ require_service_stopped() {
 
 # Prints `stopped` if another host's Control Plane is known to be stopped: its Swarm node is ready, and its service is
 # scaled to 0. Otherwise prints what was found, or `silent` if the service cannot be read.
-probe_remote_service() {
+probe_remote_control_plane() {
   local host="$1"
   local replicas node_state
   if ! replicas=$(probe_replicas "${SERVICE_OF["${host}"]}"); then
     echo silent
   elif [[ "${replicas}" != 0 ]]; then
     echo "its replica count is ${replicas}"
-  elif node_state=$(probe_service_node "${SERVICE_OF["${host}"]}") && [[ "${node_state}" == 'ready' ]]; then
+  elif node_state=$(probe_service_node_state "${SERVICE_OF["${host}"]}") && [[ "${node_state}" == 'ready' ]]; then
     echo stopped
   else
     echo "its node is ${node_state:-silent}"
@@ -691,15 +695,15 @@ is_own_address() {
   return 1
 }
 
-# Prints how to declare that an address reaches this machine through NAT.
+# Prints advice for an operator whose machine is behind NAT: add its address to /etc/plan-nat-addresses.
 print_nat_advice() {
   local address="$1"
   echo "If a router translates ${address} to this machine (NAT): echo ${address} | tee -a /etc/plan-nat-addresses"
 }
 
 # Exits unless this machine can connect to its own translated address (hairpin NAT). The scripts reach this host's API
-# and etcd at that address, but not every router allows it. A refused connection is accepted if the API's port is closed
-# on loopback too, because the Control Plane is then simply stopped.
+# and etcd at that address, but not every router supports such connections. A refused connection passes if the API's
+# port is closed on loopback too, because the Control Plane is then simply stopped.
 require_hairpin_nat() {
   local port
   port=$(probe_port "${API_URL}")
@@ -732,7 +736,7 @@ require_restore_plan_still_valid() {
   require_unexpired_plan 'phase 1' "${APPLIED_UPTIME}" "${fix}"
   addresses=$(format_new_addresses)
   if [[ "${addresses}" != "${RESTORE[addresses]:-}" ]]; then
-    die 78 "the changed host addresses differ between this run (${addresses:-none}) and phase 1 (${RESTORE[addresses]:-none})" "${fix}"
+    die 78 "the list of hosts with a new address has changed since phase 1, from ${RESTORE[addresses]:-none} to ${addresses:-none}" "${fix}"
   fi
   require_service_stopped
   original=$(get_original_data_dir)
@@ -743,7 +747,7 @@ require_restore_plan_still_valid() {
   require_no_concurrent_recovery
 }
 
-# Locks etcd's database file until the script exits. etcd needs the same lock, so it cannot start on this data
+# Locks etcd's database file until the script exits. etcd needs the same lock, so it cannot start on that file
 # meanwhile.
 lock_etcd_database() {
   local file="$1"
@@ -751,19 +755,19 @@ lock_etcd_database() {
   if [[ ! -e "${file}" ]]; then return; fi
   exec {descriptor}<"${file}"
   if ! take_lock "${DEADLINE_STOP}" "${descriptor}"; then
-    die 78 "a process has ${DATA_DIR}/${file} open" 'stop it (fuser -v lists it), then run this script again'
+    die 78 "a process has ${DATA_DIR}/${file} open" 'stop that process (fuser -v lists it), then run this script again'
   fi
 }
 
-# Exits unless every server that was running in phase 1 still answers, or was stopped by this recovery. Someone else may
-# have stopped a missing server to run a second recovery there, which would cause split brain.
+# Exits unless every server that was running in phase 1 still answers, or was stopped by this recovery. If a server has
+# gone missing, someone may have stopped it to run a second recovery there. Two recoveries would cause split brain.
 require_no_concurrent_recovery() {
   local host
   for host in ${RESTORE[survivors]:-}; do
     if ! poll_until "${DEADLINE_FRESH}" "${host}, which was running in phase 1" \
       'running|stopped' probe_surviving_server "${host}"; then
       die_timed_out "${host} was running in phase 1 and no longer answers, so someone else may be recovering it" \
-        "make sure that nobody is, then run ${PREPARE_SCRIPT} again and confirm that ${host} is fenced"
+        "make sure that nobody else is recovering that host, then run ${PREPARE_SCRIPT} again and confirm that ${host} is fenced"
     fi
   done
 }
@@ -771,31 +775,32 @@ require_no_concurrent_recovery() {
 # Prints `running` if another server's etcd is listening. Otherwise prints the state of that server's service.
 probe_surviving_server() {
   local host="$1"
-  if is_listening "${PEER_URL_OF["${host}"]}"; then echo running; else probe_remote_service "${host}"; fi
+  if is_listening "${PEER_URL_OF["${host}"]}"; then echo running; else probe_remote_control_plane "${host}"; fi
 }
 
 # Exits unless the other servers still have no leader and no majority, and none has newer data. Each of phases 2 to 4
-# repeats this check, because a fenced host may have come back. The argument is the connection timeout. Phases pass 0.3
-# s to keep the outage short, except when they expose the restored data to other hosts. They then use the default, which
-# lets TCP resend a lost packet.
+# repeats this check, because a fenced host may have come back.
+# The argument is the connection timeout, usually 0.3 s to keep the outage short. Before other hosts can reach the
+# restored data, a phase uses the longer default instead, which gives TCP time to resend a lost packet.
 require_no_other_cluster() {
   local seconds="${1:-}" revision
   assess_quorum_of_servers "${OTHER_SERVERS[*]}" "${seconds}"
   if [[ "${QUORUM_VERDICT}" == 'kept' ]]; then record_old_cluster_leader "${RESTORE[currentRevision]:-}"; fi
-  require_no_leader
+  require_no_etcd_leader
   require_no_majority 'power them off and run this script again, or return to the old cluster with rollback.sh'
   if has_started_restored_cluster; then return 0; fi
   revision=$(<"${RUN_DIR}/revision")
-  require_highest_revision "${revision}"
+  require_no_newer_data_elsewhere "${revision}"
   if has_seen_old_cluster_leader; then
     die 78 'the old cluster has had a leader since phase 1, so a replica may have taken over there' \
       "run ${PREPARE_SCRIPT} again; it keeps the work done so far"
   fi
 }
 
-# Records that the old cluster has gone on without this host: another server was seen with a leader. The evidence must
-# be saved, because the operator may power that server off next. The argument is the revision of this host's data. A dry
-# run saves the evidence only if its restore plan may be applied later (--save-plan, or an interactive recover.sh).
+# Saves the fact that another server was seen with a leader, which means that the old cluster has gone on without this
+# host. The operator may power that server off next, and no probe would then show the fact. The argument is the revision
+# of this host's etcd data. A dry run saves the fact only if its restore plan may be applied later: with --save-plan, or
+# under an interactive recover.sh.
 record_old_cluster_leader() {
   local revision="$1"
   if [[ -z "${revision}" ]]; then return 0; fi
@@ -804,8 +809,8 @@ record_old_cluster_leader() {
   run write_file plan-recovery/leader-seen <<<"${revision}"
 }
 
-# Succeeds if the restore plan is wrong to treat this host's etcd data as current. The evidence is that the old cluster
-# was seen with a leader (see record_old_cluster_leader), and this host's revision has not advanced since.
+# Succeeds if this host's etcd data may be out of date, although the restore plan treats it as current. That is so if
+# the old cluster was seen with a leader (record_old_cluster_leader), and this host's revision has not risen since.
 has_seen_old_cluster_leader() {
   [[ -n "${RESTORE[currentRevision]:-}" && -e plan-recovery/leader-seen ]] \
     && ((RESTORE[currentRevision] <= $(<plan-recovery/leader-seen)))
@@ -828,7 +833,7 @@ load_restore_plan() {
   if [[ "${RESTORE[format]:-} ${RESTORE[checksum]:-}" != "restore-plan/1 ${checksum%% *}" ]]; then
     die 78 "${file} is damaged, has been edited, or is not a restore plan" "${fix}"
   elif [[ "${RESTORE[recoveryHost]}" != "${HOST}" ]]; then
-    die 78 "${file} is a plan for ${RESTORE[recoveryHost]}, not ${HOST}" "${fix}"
+    die 78 "${file} is a restore plan for ${RESTORE[recoveryHost]}, not ${HOST}" "${fix}"
   elif [[ "${RESTORE[bundle]}" != "${PLAN}" ]]; then
     die 78 "${file} was made with another bundle" "use that bundle, or ${fix}"
   fi
@@ -876,8 +881,8 @@ jq_read_restore_plan() {
 
 # == new-addresses.sh
 
-# Updates the address variables of hosts whose IP address has changed. The changes saved in plan-recovery/addresses
-# apply first, then --moved and --address. The arguments are the data directories in which to look for that file.
+# Updates the address variables of hosts whose IP address has changed. Reads the file plan-recovery/addresses, and then
+# the options --moved and --address, which override it. The arguments are the data directories that may have that file.
 load_new_addresses() {
   local directory host former address move
   local moves="${OPTIONS[--moved]:-}"
@@ -885,7 +890,7 @@ load_new_addresses() {
   for directory in "$@"; do
     if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
     while read -r host former address; do
-      # Skip a saved change if the inventory no longer has the former address: this bundle was compiled after the move.
+      # Skip a saved move if the inventory lacks the former address, because the bundle was then compiled after it.
       if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then set_host_address "${host}" "${address}"; fi
     done <"${directory}/plan-recovery/addresses"
     break
@@ -955,8 +960,8 @@ has_moved() {
   [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
 }
 
-# Succeeds if this host's certificates and configuration may contain an old IP address: the host has moved, or --address
-# was given. --address counts even if it matches the inventory, which may be newer than those files.
+# Succeeds if this host has moved, or --address was given. Its certificates and configuration may then have an old IP
+# address. --address counts even if it matches the inventory, because the inventory may be newer than those files.
 has_own_address_changed() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
 
 # Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host whose IP address differs from the one in the inventory.
@@ -972,8 +977,8 @@ list_address_changes() {
 # == swarm/docker.sh
 
 # Runs a Docker command, and retries it on failure, because a Swarm is unreliable for a minute after it loses managers.
-# A command that has taken effect despite its error is not repeated. Permanent errors end the script. They are
-# recognized by their text, because Docker has no separate exit status for them.
+# A command is not repeated if it has taken effect despite its error. A permanent error, such as "not found", ends the
+# script. Such errors are recognized by their text, because Docker has no separate exit status for them.
 docker_retry() {
   local error_file="${SCRATCH}/docker-error.${BASHPID}" limit="${DEADLINE_SWARM}"
   local output error deadline now spec_before LAST_STATE reported=''
@@ -1007,7 +1012,7 @@ docker_retry() {
 docker_once() { with_timeout 30 'docker' "$@"; }
 
 # Prints the IDs of the running containers of this host's Control Plane.
-get_containers() { docker_retry ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
+get_control_plane_containers() { docker_retry ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
 
 # Prints a value of a service's spec, given as a jq filter, or nothing.
 get_service_spec() {
@@ -1015,7 +1020,7 @@ get_service_spec() {
   docker_retry service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
 }
 
-# Prints a service's replica count. It does not wait for the Swarm to find a leader.
+# Prints a Swarm service's replica count. Gives up after 3 s, rather than wait for the Swarm to find a leader.
 probe_replicas() {
   local service="$1"
   with_timeout 3 'docker' service inspect "${service}" | jq -ne 'input[0].Spec.Mode.Replicated.Replicas | numbers'
@@ -1027,7 +1032,7 @@ probe_swarm_leader() {
   local leaderless='does not have a leader|no elected cluster leader|deadline ?exceeded|code = (unavailable|canceled)'
   local no_manager='not a swarm manager|swarm is encrypted|certificates have expired'
   error=$(docker_once node ls --quiet 2>&1 >/dev/null) || status=$?
-  if ! has_expected_outcome "^124 |^1 .*(${leaderless}|${no_manager})" "${status}" "${error}"; then
+  if ! has_valid_answer "^124 |^1 .*(${leaderless}|${no_manager})" "${status}" "${error}"; then
     printf '%s\n' "${error}" >&2
     return "${status}"
   fi
@@ -1037,12 +1042,13 @@ probe_swarm_leader() {
 # == swarm/repetition.sh
 # Decides whether to retry a Docker command after a timeout, when the command may have taken effect anyway. Most
 # commands are safe to repeat. The exceptions are:
-# - service update: a second --force restarts the service again, and a second --constraint-add adds a duplicate. After a
-#   second --mount-add, Swarm never schedules the task that is waiting for a lost server.
-# - swarm leave, node update --label-rm, service create and service rm, which fail the second time.
+# - service update --force, which would restart the service again
+# - service update --constraint-add, which would add a duplicate
+# - service update --mount-add, after which a lost server's service would never start when the server returns
+# - swarm leave, node update --label-rm, service create and service rm, which fail the second time
 
-# Prints a service's spec before an update that must not run twice. After a timeout, a changed spec shows that the
-# update has taken effect. For any other Docker command, prints nothing.
+# Prints a service's current spec if the arguments are a "docker service update" that must not run twice. Otherwise
+# prints nothing. If the update times out, the caller compares the specs to learn whether it has taken effect.
 get_spec_before_update() {
   local unrepeatable='^service update (.* )?--(force|constraint-add|mount-add) '
   if [[ "$*" =~ ${unrepeatable} ]]; then
@@ -1112,7 +1118,7 @@ get_original_data_dir() {
 # == swarm/placement.sh
 
 # Prints the state of the Swarm node that a service runs on, such as ready or down.
-probe_service_node() {
+probe_service_node_state() {
   local service="$1"
   local node task
   node=$(docker_once service inspect "${service}" | jq -r '[.[0].Spec.TaskTemplate.Placement.Constraints[]?
@@ -1121,11 +1127,11 @@ probe_service_node() {
     task=$(docker_once service ps -q "${service}" | sed -n 1p) || return
     node=$(docker_once inspect "${task}" | jq -r '.[0].NodeID // empty') || return
   fi
-  probe_node "${node}"
+  probe_swarm_node_state "${node}"
 } 2>/dev/null
 
 # Prints the state of a Swarm node, such as ready or down.
-probe_node() {
+probe_swarm_node_state() {
   local node="$1"
   docker_once node inspect --format '{{.Status.State}}' "${node:-none}" | grep .
 } 2>/dev/null
@@ -1157,7 +1163,7 @@ assess_quorum_from_probes() {
 }
 
 # Exits unless etcd has stopped at the former address of every server that has moved.
-# Then probes the given servers, with a connection timeout of `seconds`, and decides whether quorum is lost.
+# Then probes the given servers, and decides whether quorum is lost. The second argument is the connection timeout.
 assess_quorum_of_servers() {
   local servers="$1" seconds="${2:-}"
   require_no_etcd_at_old_addresses "${seconds}"
@@ -1170,7 +1176,7 @@ assess_quorum_of_servers() {
 }
 
 # Exits if the latest probes have found a server that has a leader, or might have one.
-require_no_leader() {
+require_no_etcd_leader() {
   local host="${QUORUM_HOSTS%% *}"
   if [[ "${QUORUM_VERDICT}" == 'kept' ]] && has_marker_file id; then
     die 78 "${host} has a leader: continuing would cause split brain" \
@@ -1191,18 +1197,18 @@ require_no_majority() {
   if [[ "${QUORUM_VERDICT}" != 'lost' ]]; then die 78 "${QUORUM_HOSTS} can elect a leader: ${TALLY}" "${fix}"; fi
 }
 
-# Exits if a voting member is not in this bundle's inventory, because the scripts could not probe that server, ask for
-# it to be fenced, or keep it stopped.
+# Exits if a voting member is not in this bundle's inventory. The scripts could neither probe such a server, nor have it
+# fenced, nor keep it stopped.
 require_server_in_inventory() {
   local name="$1"
   if ! is_one_of "${name}" "${SERVERS[@]}"; then
     die 78 "${name} is a server of this cluster, but not in this bundle's inventory" \
-      'use a current bundle, or add it to the inventory as a server and compile again'
+      'use a current bundle, or add that server to the inventory and compile again'
   fi
 }
 
 # Exits if another running server has, or might have, newer data than this revision.
-require_highest_revision() {
+require_no_newer_data_elsewhere() {
   local revision="$1"
   local running host first=''
   if has_marker_file id; then first='roll back here with rollback.sh, then '; fi
@@ -1223,8 +1229,8 @@ require_highest_revision() {
 # == former-addresses.sh
 # Finds etcd members and certificates that still use a host's old IP address after that address has changed.
 
-# Exits unless etcd has stopped at the former address of every server that has moved. The old machine could still be
-# running in the old cluster. The other checks would miss it, because they probe only the new address.
+# Exits unless etcd has stopped at the former address of every server that has moved. The machine at that address could
+# still be running the old cluster. The other checks would miss that machine, because they probe only the new address.
 require_no_etcd_at_old_addresses() {
   local seconds="${1:-1.3}" # allows for one lost packet
   local host former url listening fix
@@ -1255,15 +1261,15 @@ require_no_etcd_at_old_addresses() {
 
 # == members.sh
 
-# Calls one of etcd's HTTP endpoints. They work without quorum, because they need only a client certificate. etcdctl
-# would need a login, which etcd cannot accept without quorum.
+# Calls one of etcd's HTTP endpoints. These work without quorum, because they need only a client certificate. etcdctl
+# does not, because it must log in, and a login needs quorum.
 etcd_http_request() {
   local seconds="$1"
   http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
 }
 
 # Asks the etcd member at a client URL whether it has a leader. Prints yes, no, or silent if there is no usable answer.
-probe_leader() {
+probe_etcd_has_leader() {
   local client_url="$1"
   local health
   health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") \
@@ -1291,9 +1297,9 @@ get_revision_from_metrics() {
     | awk '$1 == "etcd_debugging_mvcc_current_revision" { printf "%.0f\n", $2; found = 1 } END { exit !found }'
 }
 
-# Prints an etcd member's revision, read from its peer port. This works even if the client port does not answer yet: a
-# member serves clients only after it has first had a leader.
-get_revision_from_peer() {
+# Prints an etcd member's revision, read from its peer port. This works even if the member has had no leader since it
+# started. Its client port does not answer in that state.
+get_revision_from_peer_port() {
   local peer_url="$1"
   etcd_http_request "${DEADLINE_ETCD}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
     | jq -ne 'input.header.revision | numbers' 2>/dev/null
@@ -1329,14 +1335,14 @@ probe_server() {
 probe_server_at_urls() {
   local api_url="$1" client_url="$2" peer_url="$3"
   local has_leader api_state='silent' voters revision
-  has_leader=$(probe_leader "${client_url}") || return
+  has_leader=$(probe_etcd_has_leader "${client_url}") || return
   if [[ "${has_leader}" == 'silent' ]]; then api_state=$(probe_api "${api_url}" 2) || return; fi
 
   if [[ "${has_leader}" == 'yes' || "${api_state}" == 'serving' ]]; then
     echo serving
   elif voters=$(get_known_voters "${peer_url}"); then
     if [[ "${has_leader}" == 'silent' ]] || ! revision=$(get_revision_from_metrics "${client_url}"); then
-      revision=$(retry_once get_revision_from_peer "${peer_url}") || revision='unknown'
+      revision=$(retry_once get_revision_from_peer_port "${peer_url}") || revision='unknown'
     fi
     echo "running ${revision} ${voters} ${has_leader}"
   else
@@ -1408,16 +1414,19 @@ probe_api() {
 # TALLY is a phrase that says how many voting members can run.
 jq_assess_server_probes() {
   jq '
-    # The rule that decides whether quorum is lost, for phases 1 to 4 and triage.sh. Tests make watch.sh agree.
+    # The rule that decides whether quorum is lost, for phases 1 to 4 and triage.sh.
+    # watch.sh has its own version of the rule, and tests check that the two agree.
     # The input lists every server as {id, state, voters}. `state` is a result of probe_server, or `startable` for a
     # stopped member with intact data. `voters` is the list of voting members that the server reports, or null.
 
     def quorum_size: length / 2 | floor + 1;
+    # Returns the IDs of the servers that are in any of the given states.
     def ids_in(states): map(select(.state | IN(states)).id);
 
     # Returns each server'\''s list of voting members, because the servers can disagree. If no server reports a list,
     # returns the inventory'\''s servers as the only list.
     def reported_voter_lists: [.[].voters | values] as $lists | if $lists == [] then [map(.id)] else $lists end;
+    # Returns the voting members that are not in the inventory.
     def list_unknown_voters: (reported_voter_lists | add | unique) - map(.id) - ["(unstarted)"];
 
     # Counts the voting members that can run. Servers may report different member lists, and quorum is lost only
@@ -1463,7 +1472,7 @@ restore_snapshot() {
   cluster_token="${PLAN}.$(openssl rand -hex 6)" || return
   size=$(get_file_size "${file}") || return
   # Skip the checksum test if the snapshot has already been verified. Also skip it for a raw copy of member/snap/db,
-  # which has no checksum. The size of a raw copy is a multiple of 512 bytes.
+  # which has no checksum. A raw copy is recognized by its size, a multiple of 512 bytes.
   if ((size % 512 == 0)) || [[ -v IS_SNAPSHOT_VERIFIED ]]; then options=(--skip-hash-check "${options[@]}"); fi
   run with_timeout "${DEADLINE_TRANSFER}" etcdutl snapshot restore "${file}" --data-dir "${directory}" \
     --name "${HOST}" --initial-cluster "${HOST}=${PEER_URL}" --initial-advertise-peer-urls "${PEER_URL}" \
@@ -1498,7 +1507,7 @@ set_restored_data_owner() {
 
 # == restore.sh
 
-# Restores the snapshot into RUN_DIR/new. That directory gets its name only once the data is complete and on disk.
+# Restores the snapshot into RUN_DIR/new. It works in a temporary directory, so `new` never has incomplete data.
 stage_restored_data() {
   local -a restore_options=("$@")
   local staging="${RUN_DIR}/half"
@@ -1521,6 +1530,7 @@ stage_restored_data() {
 
 # == data-directory.sh
 
+# Prints the path if it is a directory, and otherwise its nearest parent that exists.
 get_nearest_existing_directory() {
   local path="$1"
   until [[ -d "${path:-/}" ]]; do path="${path%/*}"; done
@@ -1550,7 +1560,7 @@ require_movable_etcd_data() {
   )
   if [[ -n "${blockers}" ]]; then
     die 78 "${DATA_DIR} has a symlink or mount point at: ${blockers}" \
-      'replace each with a real directory or file that has the same data'
+      'replace each of those paths with a real directory or file that has the same data'
   fi
   for path in . "${renamed[@]}"; do
     if [[ -e "${path}" && ! -w "${path}" ]]; then
@@ -1559,8 +1569,8 @@ require_movable_etcd_data() {
   done
 }
 
-# Prints the mount points that would prevent renaming the data. Other mount points in the data directory are allowed,
-# because databases and backups may have their own disks.
+# Prints the mount points that would prevent renaming the etcd data or the credentials. Other mount points in the data
+# directory are allowed, because databases and backups may have their own disks.
 get_mounts_blocking_rename() {
   local escaped mount_point
   while read -r _ _ _ _ escaped _; do
@@ -1592,11 +1602,11 @@ has_generated_config() {
 }
 
 # == effects.sh
-# Makes sure that the operator has confirmed each effect of a script, such as "host-2 is removed". A dry run lists the
-# effects, and recover.sh shows them. With --apply, the script works out its effects again, and stops at any new one.
+# Makes sure that the operator has confirmed each effect of a script, such as "host-2 is removed". recover.sh shows the
+# effects that a dry run finds. With --apply, the script works them out again, and stops if one is new.
 
-# Succeeds if the operator has confirmed this script's effects in recover.sh. Fails in phases 2 to 4, because the
-# operator confirms them together with phase 1. Also fails in a child script, which is confirmed with its parent.
+# Succeeds if the operator has confirmed this script's own effects in recover.sh. Fails in phases 2 to 4, which are
+# confirmed together with phase 1. Also fails in a child script, which is confirmed with its parent.
 has_operator_confirmed_script() {
   can_prompt_operator && ! is_step_of_another_script && has_match -xF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
 }
@@ -1629,8 +1639,8 @@ record_event() {
   record_events "${event}}"
 }
 
-# Records one event for each line of JSON. Until the preflight checks have passed, events are only queued in memory
-# (EVENT_QUEUE). So a dry run records nothing, and neither does a run that fails those checks.
+# Writes events, one line of JSON each, to the log and to syslog. Until the preflight checks have passed, events are
+# only queued in memory (EVENT_QUEUE). So nothing is recorded by a dry run, or by a run that fails those checks.
 record_events() {
   local events="$1"
   local event
@@ -1641,13 +1651,13 @@ record_events() {
   # A colon after the script's name marks the line as an event, unlike an ordinary message that contains JSON.
   while IFS= read -r event; do LOG_NAME="${LOG_NAME}:" log "${event}"; done <<<"${events}" || true
   flush_to_disk "${LOG_FILE}" || true
-  # Errors are not sent to syslog: they may quote database rows, and more people can read syslog than this log.
+  # Errors are not sent to syslog, because they may quote database rows, and syslog has more readers than our log.
   if [[ "${events}" == '{"event":"error"'* ]]; then return 0; fi
   with_timeout 2 logger --tag plan-recovery --size 8192 <<<"${LOG_NAME} ${events//$'\n'/$'\n'${LOG_NAME} }" || true
 } 2>/dev/null
 
-# Logs a command that changes something, and counts it, so that the `end` event can report the number of changes. Each
-# change appends one byte to a file, because a counter variable would miss the changes made in subshells.
+# Logs and counts a command that changes something. The count is reported when the script ends. Each change appends one
+# byte to a file, because a counter variable would miss the changes made in subshells.
 log_change() {
   local command="$1"
   debug "run: ${command}"
@@ -1655,7 +1665,7 @@ log_change() {
 }
 
 # == failures.sh
-# Error handling. A failed query must never be mistaken for the answer "no". So when a query fails, a function that
+# Error handling. A failed query must never be mistaken for the answer "no". After such a failure, a function that
 # prints a value returns an error, and a yes/no function aborts the script. Yes/no functions check the status of every
 # command themselves, because bash disables `set -e` inside a condition.
 
@@ -1664,7 +1674,7 @@ abort() {
   local status="$?"
   if ((status == 0)); then status=1; fi
   if ((BASHPID != ${JOB_PID:-$$})); then exit "${status}"; fi
-  report_failed_read "${status}" "${BASH_LINENO[0]}"
+  exit_after_failed_query "${status}" "${BASH_LINENO[0]}"
 }
 
 # Succeeds if an exit status is one that `die` uses (64 to 78), which means that the error has already been printed.
@@ -1674,7 +1684,7 @@ is_die_exit_status() {
 }
 
 # Exits after a query has failed. The error names the value that could not be read, and the step that is unfinished.
-report_failed_read() {
+exit_after_failed_query() {
   local status="$1" line="$2"
   local subject='an answer' cause="status ${status}" caller="${FUNCNAME[2]}" option=''
   local -a code etcd_failure=()
@@ -1708,11 +1718,10 @@ has_exit_status() {
   ((actual == expected)) || return "${actual}"
 }
 
-# Tells a program's negative answer, such as "not found", from a malfunction. Succeeds if the program has succeeded or
-# has given a negative answer. The first argument is a regular expression for such answers, and is matched against
-# "STATUS OUTPUT" in lower case. An operating system error, such as a full disk, is always a malfunction, because it
-# often makes a program also report invalid input.
-has_expected_outcome() {
+# Succeeds if a program has worked, even if its answer was negative, such as "not found". Fails on a malfunction. The
+# first argument is a regular expression for the negative answers. It is matched against "STATUS OUTPUT" in lower case.
+# A system error, such as a full disk, is always a malfunction, even if the program also reports invalid input.
+has_valid_answer() {
   local no="$1" status="$2" output="$3"
   if ((status == 0)); then return 0; fi
   if ((status > 128)) || is_out_of_resources_error "${output}" || is_permission_or_io_error "${output}"; then
@@ -1735,8 +1744,8 @@ is_permission_or_io_error() {
   [[ "${output,,}" =~ ${pattern} ]]
 }
 
-# Exits with the error message of a program that failed unexpectedly. If the program was killed, timed out or printed
-# nothing, only returns its status. Partial output is not shown, because it may contain secrets.
+# Exits with the error message of a program that failed unexpectedly. Returns the status instead if the program was
+# killed, timed out or printed nothing. The partial output of such a program is not shown, because it may have secrets.
 report_program_failure() {
   local command="$1" status="$2" output="$3"
   if ((status > 128 || status == 124)) || [[ -z "${output}" ]]; then return "${status}"; fi
@@ -1748,10 +1757,10 @@ report_program_failure() {
 }
 
 # Reports a program's failure as an error, unless the failure only means "no". The first argument is a regular
-# expression that matches "STATUS OUTPUT" for such a negative answer (see has_expected_outcome).
-report_unexpected_outcome() {
+# expression that matches "STATUS OUTPUT" for such a negative answer (see has_valid_answer).
+report_if_malfunction() {
   local no="$1" command="$2" status="$3" output="$4"
-  has_expected_outcome "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
+  has_valid_answer "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
 }
 
 # Runs a command as a yes/no check, and returns 0 for yes and 1 for no. The first argument is a regular expression for
@@ -1760,16 +1769,16 @@ is_successful() {
   local no="$1" command=("${@:2}")
   local output status=0
   output=$("${command[@]}" 2>&1) || status=$?
-  report_unexpected_outcome "${no}" "${command[*]}" "${status}" "${output}" || abort
+  report_if_malfunction "${no}" "${command[*]}" "${status}" "${output}" || abort
   ((status == 0))
 }
 
-# Runs a command and prints its output. The first argument is a pattern for harmless failures, which return 0.
+# Runs a command and prints its output. Ignores a failure if "STATUS OUTPUT" matches the regex in the first argument.
 get_output_allowing_failure() {
   local no="$1" command=("${@:2}")
   local output status=0
   output=$("${command[@]}" 2>&1) || status=$?
-  report_unexpected_outcome "${no}" "${command[*]}" "${status}" "${output}" || return
+  report_if_malfunction "${no}" "${command[*]}" "${status}" "${output}" || return
   printf '%s\n' "${output}"
 }
 
@@ -1789,12 +1798,12 @@ take_lock() {
 # Rule: the scripts use these functions in place of those three commands.
 
 # Prints attributes of a file, in a format of find -printf. Follows symbolic links.
-describe_file() {
+get_file_attributes() {
   local format="$1" files=("${@:2}")
   find -L "${files[@]}" -maxdepth 0 -printf "${format}\n"
 }
 
-get_file_size() { describe_file %s "$1"; }
+get_file_size() { get_file_attributes %s "$1"; }
 
 # Flushes the contents of files, or the entries of directories, so that they survive a power cut.
 flush_to_disk() { with_timeout 600 sync --data -- "$@"; }
@@ -1807,9 +1816,9 @@ flush_tree_to_disk() {
 # == heartbeat.sh
 # Prints "Still working" whenever a script has printed nothing for a while, so that it does not appear to hang.
 
-# Starts the background process that prints "Still working", unless a parent script has already done so. A subshell
-# starts the process, so that it is not a child of this shell. With such a child, even a disowned one, `wait` could
-# hang: when bash misses the exit of a job, it keeps waiting as long as any child is left.
+# Starts the background process that prints "Still working", unless a parent script has already done so. The process is
+# started from a subshell, because a direct child, even a disowned one, could make `wait` hang. When bash misses the
+# exit of a job, it keeps waiting as long as any child is left.
 start_heartbeat() {
   if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then return 0; fi
   mkfifo -- "${SCRATCH}/heartbeat"
@@ -1822,8 +1831,8 @@ start_heartbeat() {
   export PLAN_HEARTBEAT_FD
 }
 
-# Kills the process that prints "Still working", and waits for it to exit. This watches /proc/PID/cwd, which disappears
-# at once. The PID itself may remain for seconds, until init reaps the process.
+# Kills the process that prints "Still working", and waits for it to exit. The exit is detected by /proc/PID/cwd, which
+# disappears at once. The PID itself may remain for seconds, until init reaps the process.
 stop_heartbeat() {
   local deadline=$((SECONDS + 3))
   if [[ -z "${HEARTBEAT_PID:-}" ]]; then return 0; fi
@@ -1894,14 +1903,14 @@ query_each_in_parallel() {
 
 # == network.sh
 
-# Prints the IP addresses of a host name or address. Prints nothing if the name is unknown, and also if no name server
-# answers. To test whether a host is up, use look_up_host, which tells those two cases apart.
+# Prints the IP addresses of a host name or address. Prints nothing if the name is unknown, or if no name server
+# answers. Before testing whether a host is up, use look_up_host instead, which exits if no name server answers.
 get_ip_addresses() {
   local address="$1"
   local entries not_found=2 timed_out=124
   if ! is_host_name "${address}"; then
     printf '%s\n' "${address}"
-  elif entries=$(call_resolver getent ahosts "${address}"); then
+  elif entries=$(run_with_short_dns_timeout getent ahosts "${address}"); then
     awk '!seen[$1]++ { print $1 }' <<<"${entries}"
   else
     has_exit_status "${not_found}" || has_exit_status "${timed_out}"
@@ -1922,7 +1931,7 @@ look_up_host() {
 
 # Runs a program that looks up a host name. The outage may have taken down a name server too, so the resolver is told to
 # try the next name server after 1 s instead of 5 s.
-call_resolver() {
+run_with_short_dns_timeout() {
   local seconds=$((${WAIT_FACTOR:-1} < 5 ? ${WAIT_FACTOR:-1} : 5))
   RES_OPTIONS="attempts:5 timeout:${seconds}" with_timeout 30 "$@"
 }
@@ -1933,13 +1942,13 @@ is_host_name() {
   [[ ! "${address}" =~ ^[0-9.]*$|: ]]
 }
 
-# Succeeds if the resolver says that a host name does not exist. getent fails in the same way when no name server
-# answers. So this tries to connect with bash instead, whose error message gives the reason.
+# Succeeds if the resolver says that a host name does not exist. getent cannot tell an unknown name from a dead name
+# server. So this tries to connect with bash instead, whose error message gives the reason.
 is_name_unknown() {
   local name="$1"
   local error
   # shellcheck disable=SC2016  # expanded by the inner bash
-  error=$(call_resolver bash -c '</dev/tcp/"$0"/"$1"' "${name}" 0 2>&1) || true
+  error=$(run_with_short_dns_timeout bash -c '</dev/tcp/"$0"/"$1"' "${name}" 0 2>&1) || true
   [[ "${error}" =~ 'Name or service not known'|'No address associated' ]]
 }
 
@@ -2002,8 +2011,8 @@ probe_port() {
   echo "${best}"
 }
 
-# Prints `open`, `refused` or `silent` (no answer) for a port. An error on this machine makes the function fail instead.
-# Printing `silent` would be unsafe then, because the server would appear to be down although it may have quorum.
+# Prints `open`, `refused` or `silent` (no answer) for a port. Fails if the error is on this machine. Printing `silent`
+# would be unsafe then, because a server that has quorum would appear to be down.
 probe_ip_address() {
   local ip_address="$1" port="$2" seconds="$3"
   local error status=0
@@ -2064,8 +2073,8 @@ http_request() {
 }
 
 # Succeeds if the last curl command failed because of the server, the network or a certificate. Other failures, such as
-# a full disk, say nothing about the server. An unreadable local certificate counts as a certificate failure, so that
-# the scripts go on and let this machine join. That case arises on a new machine, or after a power cut.
+# a full disk, say nothing about the server. A local certificate that curl cannot read also counts. That is common on a
+# new machine or after a power cut, and must not stop the scripts that join the machine to the cluster.
 is_http_or_network_error() {
   local status="$?"
   case "${status}" in
@@ -2132,7 +2141,7 @@ is_step_of_another_script() { [[ -n "${PLAN_LOCK_FD:-}" ]]; }
 
 # == output.sh
 
-# Messages go to descriptor 3, so that command substitutions never capture them. A closed terminal is not an error.
+# Prints a message with the time. It goes to descriptor 3, so that $(...) never captures it. Write errors are ignored.
 print_line() {
   local text="$1"
   if has_session_dropped; then return 0; fi
@@ -2174,7 +2183,7 @@ add_to_summary() {
 # Succeeds if recover.sh is running interactively, and so can prompt the operator.
 can_prompt_operator() { [[ "${PLAN_GUIDED:-}" == 'interview' ]]; }
 
-# Prints advice for the operator. Under recover.sh, the advice is only logged, because recover.sh ends with its own.
+# Prints advice, such as what to run next. Under recover.sh, only logs it, because recover.sh gives its own advice.
 advise() {
   local text="$1"
   if is_run_by_recover_sh; then debug "${text}"; else info "${text}"; fi
@@ -2201,9 +2210,9 @@ report_error() {
 # == processes.sh
 # Ends the background jobs when a script exits. Their subshells are ended too, because a job does not forward signals.
 
-# Terminates all background jobs. Every process is suspended first, so that none can start a new process, or report
-# another's termination as a failure.
-stop_jobs() {
+# Terminates all background jobs. All their processes are suspended first. Otherwise one of them could start a new
+# process, or report the termination of another as a failure.
+stop_background_jobs() {
   local running pid frozen
   local -a pids
   running=$(jobs -p)
@@ -2245,8 +2254,8 @@ require_no_open_prompt() {
 
 # == sudo.sh
 
-# Puts sudo before each command in a message, so that an operator who used sudo can paste the command. Reads the message
-# from standard input, and prints it. Error and progress lines stay unchanged, because they only quote commands.
+# Reads a message from standard input, and prints it with sudo before each command, ready for the operator to paste.
+# Error and progress lines stay unchanged, because the commands in them are not meant to be run.
 add_sudo() {
   local commands='bash [^ 0-9-]|journalctl |fuser |kill [0-9]|ss -|ssh [^ ]+ true|ip (address|route) add '
   commands+="|$(get_service_command_pattern)" || return
@@ -2276,7 +2285,7 @@ get_service_command_pattern() {
 # Rule: once sudo has lost the operator's terminal, a script stops printing, and cancels any prompt. The log still gets
 # every line.
 
-# Finds the sudo process, as the nearest ancestor on another terminal, and exports its PID in PLAN_TERMINAL_RELAY.
+# Exports the PID of sudo in PLAN_TERMINAL_RELAY. sudo is taken to be the nearest ancestor process on another terminal.
 find_sudo_process() {
   local pid="$$" own_terminal='' parent terminal
   if [[ -n "${PLAN_TERMINAL_RELAY:-}" || ! -t 3 ]]; then return 0; fi
@@ -2317,7 +2326,7 @@ get_uptime() {
 
 # Runs a program with a time limit in seconds, such as 1.3, and returns 124 if the limit is reached. No other function
 # calls `timeout`. The program gets its own process group, so it survives the SIGHUP of a dropped SSH session. It runs
-# in the background, because bash handles Ctrl-C at once only during `wait`.
+# in the background, because bash would delay the handling of Ctrl-C during a foreground command.
 with_timeout() {
   local seconds="$1"
   local tenths started ended status=0
@@ -2329,7 +2338,7 @@ with_timeout() {
   # process group, because older releases of uutils' timeout would leave the program running.
   if ((BASHPID != $$)); then trap 'kill -- "$!" "-$!" 2>/dev/null || true; exit 130' INT TERM; fi
   wait "$!" || status=$?
-  # Some versions of `timeout` report a timeout as 125 or 137. A program can exit that way too, so check the time.
+  # Some versions of `timeout` report a timeout as 125 or 137. Those have other causes too, so check the elapsed time.
   if ((status == 125 || status == 137)); then
     read -r ended _ </proc/uptime
     if ((10#${ended/./} - 10#${started/./} >= tenths * 10)); then status=124; fi
@@ -2418,11 +2427,11 @@ use_bundled_tools() {
 }
 
 # Verifies the checksums of the bundled tools. Hashing takes about a second, which would prolong the outage in phases 2
-# to 4. So the scripts that recover.sh starts skip the hashing if no file's inode or change time has changed.
+# to 4. So a script skips the hashing if its parent, such as recover.sh, has done it and no file has changed since.
 require_bundled_tool_checksums() {
   local folder="$1" architecture="$2" expected="$3"
   local files found
-  if files=$(describe_file '%p %D %i %s %C@' "${BUNDLED_TOOLS_DIR}"/* 2>&1) \
+  if files=$(get_file_attributes '%p %D %i %s %C@' "${BUNDLED_TOOLS_DIR}"/* 2>&1) \
     && [[ "${PLAN_VERIFIED_TOOLS:-}" == "${expected} ${files}" ]]; then
     return
   fi
@@ -2445,7 +2454,7 @@ require_executable_tools() {
     die 69 "cannot execute ${unusable:-the tools in ${directory}}" \
       'copy the bundle to a file system without noexec, such as /root, and run: chmod 755 tools/*/*'
   fi
-  # A policy such as fapolicyd's can forbid execution although the file modes and the mount allow it, so try each tool.
+  # Try to run each tool, because a security policy such as fapolicyd's can block even an executable file.
   for name in 'age' 'etcd' 'etcdctl' 'etcdutl' 'jq'; do
     if [[ ! -e "${directory}/${name}" ]]; then continue; fi
     status=0
@@ -2466,7 +2475,9 @@ print_version() {
 require_commands() {
   local name
   for name in "$@"; do
-    if ! type -P "${name}" >/dev/null; then die 69 "${name} is not installed" "install it in one of ${PATH}"; fi
+    if ! type -P "${name}" >/dev/null; then
+      die 69 "${name} is not installed" "install it in one of these directories: ${PATH}"
+    fi
   done
 }
 
@@ -2487,15 +2498,16 @@ require_etcd_tools() {
 
 # Exits if a tool is older than the given version. The other arguments are a command that prints the tool's version. If
 # that command prints no version, the check passes.
-require_version() {
+require_minimum_version() {
   local minimum="$1" name="$2"
   local version
   version=$(get_tool_version "${@:2}")
   if [[ -n "${version}" ]] && ! is_successful '^1 .*disorder' sort -V -c <<<"${minimum}"$'\n'"${version}"; then
-    die 69 "${name} ${minimum} or later is required, found: ${version}" "install it in one of ${PATH}"
+    die 69 "${name} ${minimum} or later is required, found: ${version}" "install it in one of these directories: ${PATH}"
   fi
 }
 
+# Runs a command such as `jq --version`, and prints the version number in its output, or nothing.
 get_tool_version() {
   local text
   text=$("$@" 2>/dev/null) || text=''
@@ -2504,18 +2516,18 @@ get_tool_version() {
 
 # Exits if jq, openssl or find is unsuitable. GNU's and uutils' find work, but BusyBox's and toybox's lack options.
 require_base_tools() {
-  require_version 1.6 jq --version
-  require_version 1.1 openssl version
+  require_minimum_version 1.6 jq --version
+  require_minimum_version 1.1 openssl version
   if ! has_support_for_options find / -maxdepth 0 -printf ''; then
-    die 69 'find lacks options that this script needs' 'install coreutils (GNU or uutils) and findutils'
+    die 69 'the find command lacks options that this script needs' 'install coreutils (GNU or uutils) and findutils'
   fi
 }
 
 # Runs a command, and fails if the program rejects one of its options.
 has_support_for_options() { is_successful '^[12] .*(unrecognized|unknown|invalid option|bad arg|usage)' "$@"; }
 
-# Exits if any of the programs below is BusyBox's version, which lacks options that the scripts use. This is checked
-# first, because the resulting errors would look like a lock conflict or a damaged file.
+# Exits if any of the programs below is BusyBox's version, which lacks options that the scripts use. This check runs
+# first, because BusyBox's errors would otherwise look like a lock conflict or a damaged file.
 require_no_busybox() {
   local busybox name path
   local -a applets=()
@@ -2538,7 +2550,7 @@ main() {
     exit 0
   fi
   preflight
-  assess_planned_effects
+  list_effects_to_confirm
   if is_dry_run; then
     show_steps
     exit 3
@@ -2552,8 +2564,8 @@ main() {
   advise "Done. Next: ${NEXT}"
 }
 
-# Prints a step's title and calls the step's function. A dry run prints the title and the step's possible changes
-# instead. A title may have further lines with details. A dry run then prints those lines in place of the changes.
+# Prints a step's title and calls the step's function. A dry run does not call the function, but lists the changes that
+# it may make. If the title has further lines with details, a dry run prints those lines instead of the changes.
 step() {
   local title line
   local -a plan
@@ -2569,8 +2581,8 @@ step() {
     for line in "${plan[@]}"; do print_dry_run_detail "    ${line}"; done
     if ((${#plan[@]} == 0)); then show_planned_changes "$*"; fi
   else
-    # Under recover.sh, drop the end of the title, from the word "If". That part describes an action that may not be
-    # needed. The step reports the action itself if it happens.
+    # Under recover.sh, cut the title off at the word "If". The rest describes an action that may not be needed, and
+    # the step prints its own message if it takes that action.
     if is_run_by_recover_sh; then line="${title%%If *}"; else line="${title}"; fi
     if [[ -n "${line}" ]]; then print_line "${line%. }"; fi
     for line in "${plan[@]}"; do info "  ${line}"; done
@@ -2601,8 +2613,8 @@ print_title() {
   fi
 }
 
-# Prints the title of the section of AUDIT.md that describes this script. Does so only under recover.sh, and only if the
-# previous script had a different title.
+# Prints the heading under which AUDIT.md, the review document, describes this script. The heading is printed only under
+# recover.sh, and only if the previous script had a different heading.
 print_review_section_title() {
   local last
   if ! is_run_by_recover_sh; then return 0; fi
@@ -2614,9 +2626,9 @@ print_review_section_title() {
 
 is_dry_run() { [[ -z "${OPTIONS[--apply]:-}" ]]; }
 
-# Lists this run's effects on each host and database, for the operator to confirm. The work is done by the script's own
-# describe_effects function, if it has one. That function also sets IRREVERSIBLE to what this run cannot undo.
-assess_planned_effects() {
+# Lists this run's effects on each host and database, for the operator to confirm. This calls the script's own
+# describe_effects function, if there is one. That function also sets IRREVERSIBLE to what this run cannot undo.
+list_effects_to_confirm() {
   if ! declare -F describe_effects >/dev/null || is_step_of_another_script; then return 0; fi
   if is_dry_run || has_operator_confirmed_script; then
     IRREVERSIBLE=''
@@ -2643,7 +2655,7 @@ move_log_to_disk() {
 }
 
 # Records the script's errors, its exit status and its number of changes as events.
-end_run() {
+log_end_of_run() {
   local status="$1"
   local changes errors
   changes=$(<"${CHANGE_COUNT_FILE}") errors=$(<"${ERROR_FILE}")
@@ -2664,7 +2676,7 @@ begin_run() {
   SHARED_SCRATCH="${SCRATCH}" # a background job replaces SCRATCH with a directory of its own
   # shellcheck disable=SC2034  # check.sh records no events
   LOG_FILE="${SCRATCH}/log" EVENT_QUEUE="${SCRATCH}/events"
-  ERROR_FILE="${SCRATCH}/errors" CHANGE_COUNT_FILE="${SCRATCH}/changes" # end_run reports their contents
+  ERROR_FILE="${SCRATCH}/errors" CHANGE_COUNT_FILE="${SCRATCH}/changes" # recorded as events on exit
   : >"${ERROR_FILE}"
   : >"${CHANGE_COUNT_FILE}"
   trap 'clean_up "$?"' EXIT
@@ -2675,7 +2687,7 @@ begin_run() {
 
   find_sudo_process
   start_heartbeat
-  SCRATCH="${PLAN_SCRATCH:-${SCRATCH}}" # a script that a phase has started shares that phase's directory
+  SCRATCH="${PLAN_SCRATCH:-${SCRATCH}}" # a child script of a phase shares the phase's temporary directory
   require_no_busybox
   if declare -F select_hosts >/dev/null; then select_hosts; fi
   LOG_NAME="${JOB}${TARGET:+:${TARGET}}@${HOST}"
@@ -2686,7 +2698,7 @@ begin_run() {
   load_new_addresses .
 }
 
-# Logs and runs a command that changes something. Its output is shown only if it fails.
+# Logs and runs a command that changes something. The command's output is shown only if it fails.
 run() {
   local running_command # the ERR trap prints this if the command fails
   printf -v running_command '%q ' "$@"
@@ -2706,7 +2718,7 @@ report_failed_command() {
     if ((status == 124)); then retry+=". It timed out: to wait longer, add --wait-factor $((4 * WAIT_FACTOR))"; fi
     die 1 "command failed with status ${status}: ${failed_command% }" "correct the cause, then ${retry}"
   fi
-  report_failed_read "${status}" "${line}"
+  exit_after_failed_query "${status}" "${line}"
 }
 
 # Handles Ctrl-C and SIGTERM: tells the operator how to continue, and exits.
@@ -2724,19 +2736,19 @@ clean_up() {
   trap '' TERM # a second signal would interrupt the cleanup
   set +e
   if ((status == 70)); then status=1; fi # die exits with 70 in place of 1
-  stop_jobs
+  stop_background_jobs
   for hook in "${EXIT_HOOKS[@]}"; do "${hook}" "${status}"; done
   for hook in "${SHARED_SCRATCH}"/exit-hook.*; do # hooks that subshells have registered
     if [[ -e "${hook}" ]]; then "${hook##*.}"; fi
   done
   stop_heartbeat
-  end_run "${status}"
+  log_end_of_run "${status}"
   rm -rf -- "${SHARED_SCRATCH:?}"
   exit "${status}"
 } 2>/dev/null
 
-# Locks the data directory and makes it the working directory. Child processes inherit the lock. So if the script is
-# killed, a tool that it left running still keeps a new run from starting.
+# Locks the data directory and makes it the working directory. Child processes inherit the lock. So even if this script
+# is killed, no new run can start until the programs that it started have exited.
 lock_and_enter_data_dir() {
   local directory
   directory=$(get_nearest_existing_directory "${DATA_DIR}")
@@ -2745,10 +2757,10 @@ lock_and_enter_data_dir() {
   if ! take_lock 10 "${LOCK_FD}"; then
     require_no_open_prompt
     die 75 'another recovery script, or a tool that it started, is running on this machine' \
-      "wait for it (fuser -v ${directory@Q} lists it), then run this script again"
+      "wait for that process to exit (fuser -v ${directory@Q} lists it), then run this script again"
   fi
   if [[ ! -d "${DATA_DIR}" ]]; then
-    mkdir -- "${SHARED_SCRATCH}/empty" # on a new machine, relative paths must not match any file
+    mkdir -- "${SHARED_SCRATCH}/empty" # no data directory yet: work in an empty one, where no file is found
     directory="${SHARED_SCRATCH}/empty"
   fi
   cd -P -- "${directory}"
@@ -2762,5 +2774,5 @@ SELF=$(readlink -f -- "$0")
 RUN_DIR=''            # this recovery's state directory, plan-recovery/PLAN-N; a preflight check sets it
 TARGET=''             # the host that the script acts on, if that is not this host
 EXIT_HOOKS=()         # functions that are called with the exit status
-declare -A OPTIONS=() # the command line, by flag
+declare -A OPTIONS=() # maps each given command-line flag to its value
 main "$@"

@@ -165,7 +165,7 @@ declare IRREVERSIBLE='any promotion, and starting the restored cluster: it accep
 # ---- main: the preflight checks, then the steps.
 
 preflight() {
-  continue_current_recovery
+  require_finished_phase_1
   declare -gA RESTORE=()
   SWARM_ACTION='keep'
   if has_started_restored_cluster && needs_force_new_cluster; then SWARM_ACTION='force'; else exit_if_done; fi
@@ -176,7 +176,7 @@ preflight() {
   if ! has_started_restored_cluster; then
     require_restore_plan_still_valid
     require_swarm_quorum
-    require_previous_phase rewrite "${HOST}/3-rewrite.sh"
+    require_previous_phase_done rewrite "${HOST}/3-rewrite.sh"
   elif [[ "${SWARM_ACTION}" == 'force' ]]; then
     load_docker_info
     load_swarm_settings
@@ -184,8 +184,8 @@ preflight() {
   else
     require_swarm_leader
   fi
-  # Check that no other server runs a cluster, but only until this phase has allowed the other servers to join. From
-  # then on, a server that answers may be part of the restored cluster.
+  # Check that no other server is running a cluster. Skip the check once this phase has allowed the other servers to
+  # join, because a running server may then belong to the restored cluster.
   if ! is_service_start_allowed; then require_no_other_cluster; fi
 }
 
@@ -226,7 +226,7 @@ describe_effects() {
   fi
   announce_planned_effect "${HOST}" serves 'serves the restored cluster. Nothing is restored again'
   if ! has_started_restored_cluster; then add_irreversible_effect 'starting the restored cluster: it accepts writes, which a rollback would lose'; fi
-  has_leader=$(probe_leader "${RECOVERY_ETCD}")
+  has_leader=$(probe_etcd_has_leader "${RECOVERY_ETCD}")
   if [[ "${has_leader}" == 'yes' ]]; then
     records=$(read_etcd_database_state)
     holds=$(list_active_promotion_holds "${records}")
@@ -241,7 +241,7 @@ describe_effects() {
 # one.
 force_new_swarm_cluster_again() {
   local container docker_root options
-  container=$(get_containers)
+  container=$(get_control_plane_containers)
   docker_root=$(get_docker_info .DockerRootDir)
   options=$(list_force_new_cluster_options "${docker_root}")
   force_new_swarm_cluster "${docker_root}" "${options}"
@@ -255,10 +255,11 @@ verify_overlay_networking() {
   require_overlay_networking
 }
 
+# Prints whether a container of this host's Control Plane is `running` or `gone`.
 probe_container() {
   local container="$1"
   local running
-  running=$(get_containers) || return
+  running=$(get_control_plane_containers) || return
   if is_listed "${container}" "${running}"; then echo running; else echo gone; fi
 }
 
@@ -312,9 +313,10 @@ publish_recovery() {
 
 # == changes.sh
 
-# Prints the changes that a step may make, with current addresses and values filled in. An empty argument means all
-# steps. Each row of CHANGES has the form FUNCTION|OPTION|CONDITIONS|CHANGE, where OPTION is a flag that the change
-# needs. For a single step, the conditions are left out, because a dry run shows a step only when they are met.
+# Prints the changes that this script may make, with current addresses and values filled in. Pass a step's command to
+# print only that step's changes, or '' to print all changes with their conditions. A dry run needs no conditions,
+# because it shows only the steps that would run.
+# Each row of CHANGES is FUNCTION|OPTION|CONDITIONS|CHANGE. A row with an OPTION is skipped unless that flag was given.
 show_planned_changes() {
   local step_command="$1"
   local row name flag conditions change
@@ -350,11 +352,11 @@ fill_in_variables() {
 }
 
 # == new-addresses.sh
-# A host has "moved" if its IP address differs from the inventory's. Each script begins by writing the new address into
-# its variables, so that other functions need not handle moves.
+# A host has "moved" if its IP address differs from the inventory's. Each script first writes the new addresses into its
+# variables, so that other functions need not handle moves.
 #
 # A script learns of moves from --address and --moved, from the API's list of hosts, and from plan-recovery/addresses.
-# Each script saves the moves that it knows of in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
+# Each script saves the known moves in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
 
 # Replaces a host's address in every variable that contains it, and remembers the former address. Variables that this
 # script does not define are skipped.
@@ -451,8 +453,8 @@ allow_service_start() {
 # Change: docker service update --replicas 1 ... ${SERVICE}
 start_service() { update_and_unblock_service "${SERVICE}" --replicas 1; }
 
-# Exits with the error of a service's latest failed task. Returns if a task is running, or if the tasks cannot be
-# listed. Checks the two newest tasks, because the newest has no error yet during its restart delay.
+# Exits if a service's task has failed, and shows the task's error. Returns if a task is running, or if the tasks cannot
+# be listed. Looks at the two newest tasks, because the newest has no error while it waits out the restart delay.
 require_no_service_error() {
   local service="$1"
   local error
@@ -473,7 +475,7 @@ require_no_service_error() {
 # Adds a start guard to a lost server's Swarm service, so that its Control Plane cannot start with old etcd data. The
 # guard is a bind mount of a missing directory, which makes the task fail. Swarm keeps retrying, so the task starts as
 # soon as the recovery script on that server creates the directory. The service's original settings are saved in labels,
-# for update_and_unblock_service to restore.
+# from which update_and_unblock_service restores them.
 block_start_until_recovered() {
   local service="$1" data_dir="$2" recovery_id="$3"
   local guard="${data_dir}/plan-recovery/joined/${recovery_id}"
@@ -482,8 +484,8 @@ block_start_until_recovered() {
   local -A unlimited=(['restart-condition']=any ['restart-max-attempts']=0 ['update-failure-action']=pause)
   settings=$(docker_retry service inspect "${service}" | jq_settings_before_guard -r)
   IFS=';' read -r saved_delay delay mode limits active_guard <<<"${settings}"
-  # Never add the same guard twice. After a second update, the task that waits for the lost server would belong to an
-  # old version of the service. Swarm would keep that task, but never schedule it.
+  # Never add the same guard twice. The service has a pending task until the lost server returns. A second update would
+  # make that task outdated, and Swarm would keep it but never start it.
   if [[ "${active_guard}" == "${guard}" ]]; then return 0; fi
   if [[ -z "${saved_delay}" ]]; then
     changes=(--label-add "plan.recovery.env=${delay}s")
@@ -526,7 +528,7 @@ update_and_unblock_service() {
 }
 
 # Prints each given host that has a Swarm service. A removed host may have none, because its service can be deleted.
-get_deployed_hosts() {
+get_hosts_with_swarm_service() {
   local existing host
   existing=$(get_service_names)
   for host in "$@"; do
@@ -537,7 +539,7 @@ get_deployed_hosts() {
 # == waiting.sh
 # Waits for something that depends on this host's Control Plane.
 
-# Like wait_for, but a timeout reports the service's own error, if any. Waiting longer does not help a failed service.
+# Waits like wait_for. On a timeout, reports the service's own error if it has one, since a longer wait would not help.
 wait_for_service() {
   local service="$1" limit="$2" subject="$3"
   if ! poll_until "${@:2}"; then
@@ -567,7 +569,7 @@ api_query() {
   local body result status=0
   body=$(api_get "${path}") || return
   result=$(jq "${jq_arguments[@]}" <<<"${body}" 2>&1) || status=$?
-  if ! has_expected_outcome '^[25] .*(jq: error \(at|parse error)|^1 .*(null|false)$|^4 $' "${status}" "${result}"; then
+  if ! has_valid_answer '^[25] .*(jq: error \(at|parse error)|^1 .*(null|false)$|^4 $' "${status}" "${result}"; then
     if ((status > 128)); then return "${status}"; fi
     printf '%s\n' "${result}" >&2
     return 1
@@ -616,7 +618,7 @@ print_first_unhealthy_status() { awk '$0 != "healthy" && first == "" { first = $
 etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
 
 # Runs etcdctl with a timeout in seconds. On failure, saves etcdctl's arguments and the calling line numbers in a file.
-# report_failed_read uses that file to name the failed request.
+# exit_after_failed_query uses that file to name the failed request.
 etcdctl_within() {
   local seconds="$1"
   local limit status=0
@@ -639,14 +641,15 @@ add_time_for_name_lookup() {
 
 # Prints ID, PEER_URL, `voter` or `learner`, and NAME for each etcd member. A member that has never started has no name,
 # and is listed as a learner. This parses etcdctl's text output rather than JSON, because jq rounds 64-bit IDs.
-get_members() {
+get_etcd_members() {
   etcdctl_timed member list \
     | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
 }
 
 # Prints the names of etcd's voting members.
-get_voters() { get_members | awk '$3 == "voter" { print $4 }' | sort; }
+get_voters() { get_etcd_members | awk '$3 == "voter" { print $4 }' | sort; }
 
+# Exits unless this host is the only voting member of etcd.
 require_sole_voting_member() {
   local voters
   voters=$(get_voters)
@@ -659,7 +662,7 @@ require_sole_voting_member() {
 # Prints `healthy` if etcd can serve a linearizable read on all the given servers, and otherwise the first problem.
 probe_etcd_health() { query_each_in_parallel "$*" probe_member_health | print_first_unhealthy_status; }
 
-# Prints `healthy`, or the problem of a server's etcd. This is like `etcdctl endpoint health`, but needs no login.
+# Prints `healthy`, or what is wrong with a server's etcd. This is like `etcdctl endpoint health`, but needs no login.
 probe_member_health() {
   local host="$1"
   local client_url health='' reason
@@ -700,10 +703,10 @@ get_etcd_key_prefix() {
 # == swarm/start-guards.sh
 
 # Adds a start guard to each given server's service, so that its Control Plane cannot start on old etcd data. The guard
-# is a bind mount of a missing directory, which the recovery script on that server creates later.
+# is a bind mount of a missing directory. The recovery script on that server later creates the directory.
 block_start_of_old_servers() {
   local deployed host
-  deployed=$(get_deployed_hosts "$@")
+  deployed=$(get_hosts_with_swarm_service "$@")
   for host in ${deployed}; do
     if ! is_registered "${host}"; then continue; fi
     # Change: docker service update --replicas 1 ... --mount-add <start guard> ${SERVICE_OF[$@]} (it cannot start until its own script has run)
@@ -721,7 +724,7 @@ get_service_names() { docker_retry service ls --format '{{.Name}}'; }
 
 # Reads "docker service inspect". Prints the settings that a start guard overrides, so that they can be
 # restored later. The five fields are separated by semicolons:
-# - the restart delay that an earlier start guard has saved
+# - the original restart delay, if it was saved in a label when an earlier start guard was added
 # - the current restart delay
 # - the etcd mode
 # - OPTION=VALUE for each limit on retries. A start guard lifts these limits, because Swarm must retry the
@@ -809,7 +812,7 @@ record_preexisting_failures() {
 get_service_node_constraints() {
   local deployed host
   local -a stack_services=()
-  deployed=$(get_deployed_hosts "${HOSTS[@]}")
+  deployed=$(get_hosts_with_swarm_service "${HOSTS[@]}")
   if [[ -z "${deployed}" ]]; then return 0; fi
   for host in ${deployed}; do stack_services+=("${SERVICE_OF["${host}"]}"); done
   docker_retry service inspect "${stack_services[@]}" | jq -r --arg prefix "${STACK}_" '.[].Spec
@@ -817,11 +820,11 @@ get_service_node_constraints() {
       + (.TaskTemplate.Placement.Constraints[]? | capture("^ *node.id *== *(?<id>[^ ]+)").id)'
 }
 
-# Saves the Swarm node to which each service is pinned, so that later changes can be reported to the operator.
+# Saves each service's node.id constraint, so that the operator can later be told which constraints have changed.
 save_service_node_constraints() {
   local pins=''
   if has_marker_file pins; then return; fi
-  # Save no constraints for a newly created Swarm, because none of its node IDs can be in the operator's stack file.
+  # A new Swarm has only new node IDs, so save an empty list. Every constraint is then reported as changed.
   if [[ ! -e plan-recovery/new-swarm ]]; then pins=$(get_service_node_constraints); fi
   run write_file "${RUN_DIR}/pins" <<<"${pins}"
 }
@@ -838,8 +841,8 @@ get_restore_plan_field() {
   jq -Rsrc "fromjson? | objects | ${filter} | values" "${RUN_DIR}/restore-plan.json"
 }
 
-# Succeeds if the restored etcd data cannot have missed a failover, and so names the current primaries. Earlier releases
-# had no restore plan, and recorded that fact in the marker file `current`.
+# Succeeds if the restored etcd data cannot have missed a failover, and so names the current primaries. The answer comes
+# from the restore plan. Earlier releases had no restore plan, so their marker file `current` is read too.
 is_restored_data_current() {
   local rule
   rule=$(get_restore_plan_field .promotion.rule) || abort
@@ -856,12 +859,12 @@ is_restored_from_backup() { [[ "$(<"${RUN_DIR}/source")" != "${DATA_DIR}/etcd" ]
 # data can be that old if it came from a backup, or from a server that a network partition had cut off. These functions
 # delete nothing.
 
-# Succeeds on the recovery host if the restored data may lack changes that the old cluster has made.
+# Succeeds if the restored etcd data may lack changes that the old cluster made. Works only on the recovery host.
 may_have_missed_changes() {
   has_marker_file from-backup || { has_marker_file source && ! is_restored_data_current; }
 }
 
-# Prints a phrase for messages that says when the old cluster made the changes that the restored etcd data lacks.
+# Prints a phrase for warnings, such as "after the backup". It says when the changes were made that the restore missed.
 describe_time_of_missed_changes() {
   if has_marker_file from-backup; then echo 'after the backup'; else echo "while ${RECOVERY_HOST} was cut off"; fi
 }
@@ -898,15 +901,16 @@ warn_of_unknown_instances() {
   if [[ -z "${unknown}" ]]; then return 0; fi
   when=$(describe_time_of_missed_changes)
   while read -r scope instance; do
-    warning="${instance} on ${HOST} was added ${when}, and may have been the primary of ${scope}: keep a copy of its \
-data before you add it again, which rewinds it"
+    warning="${instance} on ${HOST} was added ${when}, and may have been the primary of ${scope}. Keep a copy of its \
+data, because adding the instance again rewinds it"
     # Change: etcdctl put plan-recovery/repairs/<instance> ...
     run etcdctl_timed put "plan-recovery/repairs/${scope%:*}/${instance}" "${warning}" </dev/null
     warn "${warning}"
   done <<<"${unknown}"
 }
 
-# Prints the end of a warning about a deployed database that the restored etcd data lacks, with advice to adopt it.
+# Prints the second half of a warning: a database is deployed, but missing from the restored etcd data. The text also
+# says how to make the Control Plane adopt that database.
 describe_unknown_database() {
   local database="$1"
   local when stop_advice
@@ -956,14 +960,14 @@ save_recovery_status_to_etcd() {
 # have to say so only once.
 # Rule: the map LOST_HOST_ACTION_OF has `replace` or `retire` for each permanently lost host.
 # - Every other host is expected to return.
-# - An option or an answer changes the decision only for the hosts that it names.
+# - A command-line option, or an answer at a prompt, changes the decision only for the hosts that it names.
 # - A decision is deleted when its host is back or has been removed, or when the recovery ends.
-# - A decision lets a promotion go on without that host, even with --yes. It never confirms the host's removal.
+# - Promotions do not wait for a permanently lost host, even with --yes. Its removal is still confirmed separately.
 # The map is saved in the etcd key plan-recovery/incident, or in RUN_DIR/fates while this host is still restoring etcd.
 
 # Loads the operator's decisions to replace or retire lost hosts into LOST_HOST_ACTION_OF. The argument is the value of
-# the etcd key plan-recovery/incident. An empty argument means "no decisions", so a caller must stop if it cannot read
-# that key.
+# the etcd key plan-recovery/incident. A caller that cannot read the key must stop, because an empty argument would be
+# taken as "no decisions".
 load_lost_host_decisions() {
   local record="$1"
   local entry entries=''
@@ -1000,18 +1004,19 @@ is_restoring_etcd() {
 
 # == restart.sh
 
+# Prints the ID of the Swarm task that should currently be running for a service.
 get_running_task() {
   local service="$1"
   docker_retry service ps --filter desired-state=running --quiet --no-trunc "${service}" | sed -n 1p
 }
 
-# Restarts the Control Plane on each client host where it has been running since before the restore. Since Control Plane
-# 0.8, a client host that kept running through a restore receives no more work.
+# Restarts the Control Plane of each client host that kept running during the etcd restore. In Control Plane 0.8 and
+# later, such a host receives no more work until it restarts.
 restart_stale_clients() {
   local restored deployed host task created_at created
   if ! has_marker_file started; then return; fi
   restored=$(date -r "${RUN_DIR}/started" +%s)
-  deployed=$(get_deployed_hosts "$@")
+  deployed=$(get_hosts_with_swarm_service "$@")
   for host in ${deployed}; do
     task=$(get_running_task "${SERVICE_OF["${host}"]}")
     if [[ -z "${task}" ]] || ! is_registered "${host}"; then continue; fi
@@ -1032,10 +1037,10 @@ read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
 
 die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
 
-# Prints these scripts' own etcd keys, Patroni's keys and the Control Plane's instances as one JSON object, or exits.
-# All are read at the same etcd revision. Any arguments are further key prefixes to read. See jq_decode_records.
-# The first attempt uses KEY_ROOT, the prefix of the Control Plane's keys, or else no prefix, which is the usual case.
-# Looking the prefix up takes another etcd login, so that is done only if the first attempt fails.
+# Prints one JSON object with this bundle's etcd keys, Patroni's keys and the Control Plane's instances, or exits. All
+# are read at the same etcd revision. Any arguments are further key prefixes to read. See jq_decode_records. Looking up
+# the Control Plane's key prefix takes another etcd login. So the first attempt assumes KEY_ROOT, which is usually
+# empty, and the prefix is looked up only if that attempt fails.
 # shellcheck disable=SC2120  # most callers need no further prefix
 read_etcd_database_state() {
   local records root
@@ -1118,7 +1123,7 @@ describe_how_to_stop_instances() {
 # State in plan-recovery/, on disk or in etcd: holds, stopped
 
 # == promote-script.sh
-# Only the promote script promotes replicas. Other scripts start it through these functions, if it may have work to do.
+# These functions run promote.sh if it may have work to do. No other script promotes a replica.
 
 # Runs the promote script if a node is held, an instance is quarantined, or a promotion is unfinished. This host's files
 # are checked first, because that is faster than asking etcd, and a held node accepts no writes while it waits.
@@ -1148,12 +1153,12 @@ run_promote_script() {
 
 # Exits unless phase 1 has finished here with this bundle, and has not been rolled back or superseded.
 # Sets RUN_DIR and RECOVERY_ID.
-continue_current_recovery() {
+require_finished_phase_1() {
   local current
   select_current_recovery_dir
   current=$(get_current_recovery_dir plan-recovery)
   if [[ -n "${current}" && "${current}" != "${RUN_DIR}" ]]; then
-    die 78 'phase 1 was run from another bundle' "continue with that bundle, or run ${PREPARE_SCRIPT} first"
+    die 78 'phase 1 was run from another bundle' "continue with the bundle that ran phase 1, or run ${PREPARE_SCRIPT} first"
   elif is_recovery_abandoned; then
     die 78 'the recovery that phase 1 began was rolled back or superseded' "run ${PREPARE_SCRIPT} first"
   elif ! has_marker_file id || { ! has_finished_job "${RUN_DIR}" prepare && ! has_started_restored_cluster; }; then
@@ -1173,7 +1178,7 @@ load_phase_1_checkpoint() {
 }
 
 # Exits unless the previous script has finished, and the restored data is still in place.
-require_previous_phase() {
+require_previous_phase_done() {
   local job="$1" script="$2"
   if ! has_finished_job "${RUN_DIR}" "${job}"; then die 78 "${script} has not finished" "run ${script} first"; fi
   if ! is_original_etcd_moved_aside; then
@@ -1193,6 +1198,7 @@ has_marker_file() {
   [[ -e "${RUN_DIR}/${name}" ]]
 }
 
+# Tells the operator that this script has nothing left to do, and exits with status 0.
 exit_already_done() {
   if [[ -n "${PLAN_SCRATCH:-}" ]]; then exit 0; fi # the calling phase prints the message
   if is_run_by_recover_sh; then info 'Already done'; else info "Already done. Next: ${NEXT}"; fi
@@ -1205,17 +1211,17 @@ exit_if_done() {
 }
 
 # Succeeds if this bundle may continue the recovery with the given ID. The recovery must have begun on RECOVERY_HOST,
-# with this bundle or with a bundle that differs only in its timeouts. Such bundles have different IDs (PLAN), but share
-# the digest PLAN_FAMILY, which is part of each new recovery ID.
+# with this bundle or with a bundle that differs only in its timeouts. Changing a timeout changes a bundle's ID (PLAN),
+# but not its digest PLAN_FAMILY. So each new recovery ID includes that digest.
 is_recovery_of_this_bundle() {
   local recovery_id="$1"
   [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ ]] \
     || [[ "${recovery_id}" =~ ^"${CLUSTER}-${RECOVERY_HOST}"-[0-9a-f]+-[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
 }
 
-# Lets a bundle that was recompiled with other timeouts continue a recovery in progress. Recovery directories are named
-# after PLAN, the bundle's ID. So this sets PLAN to the ID of the bundle that began the recovery.
-use_plan_id_of_current_recovery() {
+# Sets PLAN, the bundle's ID, to the ID of the bundle that began the current recovery. Recovery directories are named
+# after PLAN. So a bundle that was recompiled with other timeouts needs the earlier ID to continue that recovery.
+use_bundle_id_of_current_recovery() {
   local directory
   directory=$(get_current_recovery_dir plan-recovery)
   if [[ "${directory}" =~ -[0-9]+$ ]] && is_recovery_of_this_bundle "$(<"${directory}/id")"; then
@@ -1227,7 +1233,7 @@ use_plan_id_of_current_recovery() {
 # Sets RUN_DIR to this bundle's highest-numbered recovery directory, plan-recovery/PLAN-N. If none exists, N is 1.
 select_latest_recovery_dir() {
   local directory latest=1
-  use_plan_id_of_current_recovery
+  use_bundle_id_of_current_recovery
   for directory in "plan-recovery/${PLAN}"-*; do
     if [[ "${directory#"plan-recovery/${PLAN}-"}" =~ ^[1-9][0-9]*$ ]] && ((BASH_REMATCH[0] > latest)); then
       latest="${BASH_REMATCH[0]}"
@@ -1239,14 +1245,14 @@ select_latest_recovery_dir() {
 # Sets RUN_DIR to the directory of the latest recovery on this host, provided that this bundle began it. Otherwise uses
 # this bundle's highest-numbered recovery directory.
 select_current_recovery_dir() {
-  use_plan_id_of_current_recovery
+  use_bundle_id_of_current_recovery
   RUN_DIR=$(get_current_recovery_dir plan-recovery)
   if [[ "${RUN_DIR}" != "plan-recovery/${PLAN}"-* ]]; then select_latest_recovery_dir; fi
 }
 
 # Succeeds if the start guard lets this host's Control Plane start. The guard requires the directory joined/RECOVERY_ID,
-# which a server with old etcd data lacks. The directory is outside RUN_DIR, so that the service can still start after
-# someone deletes RUN_DIR to free space.
+# which a server with old etcd data lacks. That directory is outside RUN_DIR, so that deleting RUN_DIR to free space
+# does not block the Control Plane.
 is_service_start_allowed() { [[ -d "plan-recovery/joined/${RECOVERY_ID}" ]]; }
 
 # Exits if --incident names a different recovery than the one in RUN_DIR.
@@ -1258,11 +1264,11 @@ require_matching_recovery_number() {
 }
 
 # == progress.sh
-# Works out how far a recovery has come on this host, from the marker files in its directory. Several files can each
-# prove that a stage was reached, so deleting one by accident does not repeat the stage. The file names of earlier
-# releases are recognized too.
+# Works out how far a recovery has come on this host, from the marker files in the recovery's directory. Any one of
+# several files proves that a stage was reached. So a stage is not repeated if someone deletes a file by accident. The
+# file names of earlier releases are recognized too.
 
-# Succeeds if any of the given jobs (kinds of script, such as `verify`) has finished in a recovery's directory.
+# Succeeds if a recovery's directory shows that any of the given jobs has finished. A job is a script, such as `verify`.
 has_finished_job() {
   local directory="$1" job
   for job in "${@:2}"; do
@@ -1328,20 +1334,20 @@ get_recovery_stage() {
   fi
 }
 
-# Succeeds if phase 4 has allowed the Control Plane to start on this host, by creating the start guard's directory,
-# joined/RECOVERY_ID. Rejoining hosts create that directory too. So this also requires the file `source`, which only the
-# recovery host has.
+# Succeeds if phase 4 has allowed the Control Plane to start on this host. Phase 4 does so by creating the directory
+# joined/RECOVERY_ID for the start guard. Hosts that rejoin create that directory too. So this function also looks for
+# the marker file `source`, which only the recovery host has.
 has_allowed_restored_etcd_start() {
   local directory="$1"
   [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
 }
 
-# Prints the directory of the latest recovery under plan-recovery/, or nothing. Any bundle may have begun that recovery.
-# "Latest" goes by modification time, because recovery numbers restart at 1 on a rebuilt recovery host.
+# Prints the directory of the latest recovery under plan-recovery/, whichever bundle began it, or nothing. Recoveries
+# are compared by modification time, because their numbers restart at 1 on a rebuilt recovery host.
 get_current_recovery_dir() {
   local parent="$1"
   local directory current=''
-  for directory in "${parent}"/*-[0-9]*; do # the pattern skips snapshots/, which may be a hung mount
+  for directory in "${parent}"/*-[0-9]*; do # avoids snapshots/, which may be a network mount that hangs
     if [[ ! -e "${directory}/id" || -e "${directory}/superseded" ]]; then continue; fi
     if [[ -z "${current}" || "${directory}/id" -nt "${current}/id" ]]; then current="${directory}"; fi
   done
@@ -1393,9 +1399,8 @@ has_too_few_managers() {
   ! is_manager_majority "${counts% *}" "${counts#* }"
 }
 
-# Succeeds if too few managers are reachable and the Swarm also has no leader. A closed port is not proof enough,
-# because a manager that is just starting has not opened its port yet. Forcing a new Swarm cluster by mistake would
-# restart containers for nothing.
+# Succeeds if too few managers are reachable and the Swarm also has no leader. Both are checked, because a manager that
+# is just starting looks unreachable. Forcing a new Swarm cluster by mistake would restart containers for nothing.
 needs_force_new_cluster() {
   local leader
   has_too_few_managers || return 1
@@ -1446,8 +1451,8 @@ require_safe_to_force_new_cluster() {
 # == swarm/docker.sh
 
 # Runs a Docker command, and retries it on failure, because a Swarm is unreliable for a minute after it loses managers.
-# A command that has taken effect despite its error is not repeated. Permanent errors end the script. They are
-# recognized by their text, because Docker has no separate exit status for them.
+# A command is not repeated if it has taken effect despite its error. A permanent error, such as "not found", ends the
+# script. Such errors are recognized by their text, because Docker has no separate exit status for them.
 docker_retry() {
   local error_file="${SCRATCH}/docker-error.${BASHPID}" limit="${DEADLINE_SWARM}"
   local output error deadline now spec_before LAST_STATE reported=''
@@ -1490,7 +1495,7 @@ get_docker_info() {
 }
 
 # Prints the IDs of the running containers of this host's Control Plane.
-get_containers() { docker_retry ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
+get_control_plane_containers() { docker_retry ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
 
 # Prints a value of a service's spec, given as a jq filter, or nothing.
 get_service_spec() {
@@ -1498,7 +1503,7 @@ get_service_spec() {
   docker_retry service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
 }
 
-# Prints a service's replica count. It does not wait for the Swarm to find a leader.
+# Prints a Swarm service's replica count. Gives up after 3 s, rather than wait for the Swarm to find a leader.
 probe_replicas() {
   local service="$1"
   with_timeout 3 'docker' service inspect "${service}" | jq -ne 'input[0].Spec.Mode.Replicated.Replicas | numbers'
@@ -1510,7 +1515,7 @@ probe_swarm_leader() {
   local leaderless='does not have a leader|no elected cluster leader|deadline ?exceeded|code = (unavailable|canceled)'
   local no_manager='not a swarm manager|swarm is encrypted|certificates have expired'
   error=$(docker_once node ls --quiet 2>&1 >/dev/null) || status=$?
-  if ! has_expected_outcome "^124 |^1 .*(${leaderless}|${no_manager})" "${status}" "${error}"; then
+  if ! has_valid_answer "^124 |^1 .*(${leaderless}|${no_manager})" "${status}" "${error}"; then
     printf '%s\n' "${error}" >&2
     return "${status}"
   fi
@@ -1534,17 +1539,17 @@ require_swarm_leader() {
 require_host_and_etcd_credentials() {
   require_expected_host_and_tools
   require_commands 'etcdctl'
-  require_credentials "${DATA_DIR}" "run this script on ${HOST}; on a new machine, run: bash recover.sh"
+  require_own_etcd_credentials "${DATA_DIR}" "run this script on ${HOST}; on a new machine, run: bash recover.sh"
 }
 
 # Exits unless the etcd credentials in the data directory, or in an extracted backup, are this host's own. Exports the
 # credentials for etcdctl.
-require_credentials() {
+require_own_etcd_credentials() {
   local directory="$1" fix="$2"
   local damage
   damage=$(describe_damaged_credentials "${directory}")
   if [[ -n "${damage}" ]]; then
-    require_ca_certificate "${directory}"
+    require_intact_ca_certificate "${directory}"
     die 78 "${damage}" "${fix}"
   elif ! load_credentials "${directory}"; then
     die 78 "${directory}/generated.config.json is missing or has no etcd credentials" "${fix}"
@@ -1555,8 +1560,8 @@ require_credentials() {
   fi
 }
 
-# Prints an error message that names the empty or truncated credential files in a data directory, or nothing. The
-# Control Plane does not fsync these files, so a power cut soon after a join can damage them.
+# Prints an error message if any credential file in a data directory is empty or truncated. The Control Plane does not
+# fsync these files, so a power cut soon after the host has joined can damage them.
 describe_damaged_credentials() {
   local directory="$1"
   local damaged
@@ -1565,8 +1570,8 @@ describe_damaged_credentials() {
   echo "the credentials in ${directory} are empty or incomplete (${damaged}), so the Control Plane cannot start here. A power cut soon after a join can cause this"
 }
 
-# Exits if ca.crt is the only damaged credential file. The fix is simple then, because any other host has the same file.
-require_ca_certificate() {
+# Exits if ca.crt is the only damaged credential file. That case has a simple fix: copy the file from any other host.
+require_intact_ca_certificate() {
   local directory="$1"
   local damaged
   damaged=$(list_damaged_credential_files "${directory}")
@@ -1576,6 +1581,7 @@ require_ca_certificate() {
   fi
 }
 
+# Prints the names of the empty or truncated credential files in a data directory, separated by commas.
 list_damaged_credential_files() {
   local directory="$1"
   local file damaged=''
@@ -1616,7 +1622,7 @@ load_credentials() {
 require_expected_host_and_tools() {
   require_commands jq curl openssl getent ip
   require_base_tools
-  require_service_manager
+  require_orchestrator_installed
   require_host_address
   require_machine_id
 }
@@ -1633,8 +1639,8 @@ require_host_address() {
   require_hairpin_nat
 }
 
-# Exits if /etc/machine-id differs from the inventory's ID for this host. A replacement machine has a different ID, so a
-# machine without credentials is not checked. Once it has joined, the ID saved by record_machine_id is accepted too.
+# Exits if /etc/machine-id differs from the inventory's ID for this host. There are two exceptions, both for replacement
+# machines. A machine without credentials is not checked, and the ID saved by record_machine_id is accepted too.
 require_machine_id() {
   local actual='missing' recorded='none'
   if [[ -z "${MACHINE_ID}" ]] || ! has_generated_config .; then return; fi
@@ -1649,12 +1655,12 @@ require_machine_id() {
 # == swarm/service.sh
 
 # Exits if Docker, which runs the Control Plane, is not installed.
-require_service_manager() { require_commands 'docker'; }
+require_orchestrator_installed() { require_commands 'docker'; }
 
 # Prints running or stopped for this host's Control Plane.
 get_service_state() {
   local containers
-  containers=$(get_containers) || return
+  containers=$(get_control_plane_containers) || return
   if [[ -n "${containers}" ]]; then echo running; else echo stopped; fi
 }
 
@@ -1674,14 +1680,14 @@ require_service_stopped() {
 
 # Prints `stopped` if another host's Control Plane is known to be stopped: its Swarm node is ready, and its service is
 # scaled to 0. Otherwise prints what was found, or `silent` if the service cannot be read.
-probe_remote_service() {
+probe_remote_control_plane() {
   local host="$1"
   local replicas node_state
   if ! replicas=$(probe_replicas "${SERVICE_OF["${host}"]}"); then
     echo silent
   elif [[ "${replicas}" != 0 ]]; then
     echo "its replica count is ${replicas}"
-  elif node_state=$(probe_service_node "${SERVICE_OF["${host}"]}") && [[ "${node_state}" == 'ready' ]]; then
+  elif node_state=$(probe_service_node_state "${SERVICE_OF["${host}"]}") && [[ "${node_state}" == 'ready' ]]; then
     echo stopped
   else
     echo "its node is ${node_state:-silent}"
@@ -1716,15 +1722,15 @@ is_own_address() {
   return 1
 }
 
-# Prints how to declare that an address reaches this machine through NAT.
+# Prints advice for an operator whose machine is behind NAT: add its address to /etc/plan-nat-addresses.
 print_nat_advice() {
   local address="$1"
   echo "If a router translates ${address} to this machine (NAT): echo ${address} | tee -a /etc/plan-nat-addresses"
 }
 
 # Exits unless this machine can connect to its own translated address (hairpin NAT). The scripts reach this host's API
-# and etcd at that address, but not every router allows it. A refused connection is accepted if the API's port is closed
-# on loopback too, because the Control Plane is then simply stopped.
+# and etcd at that address, but not every router supports such connections. A refused connection passes if the API's
+# port is closed on loopback too, because the Control Plane is then simply stopped.
 require_hairpin_nat() {
   local port
   port=$(probe_port "${API_URL}")
@@ -1757,7 +1763,7 @@ require_restore_plan_still_valid() {
   require_unexpired_plan 'phase 1' "${APPLIED_UPTIME}" "${fix}"
   addresses=$(format_new_addresses)
   if [[ "${addresses}" != "${RESTORE[addresses]:-}" ]]; then
-    die 78 "the changed host addresses differ between this run (${addresses:-none}) and phase 1 (${RESTORE[addresses]:-none})" "${fix}"
+    die 78 "the list of hosts with a new address has changed since phase 1, from ${RESTORE[addresses]:-none} to ${addresses:-none}" "${fix}"
   fi
   require_service_stopped
   original=$(get_original_data_dir)
@@ -1768,7 +1774,7 @@ require_restore_plan_still_valid() {
   require_no_concurrent_recovery
 }
 
-# Locks etcd's database file until the script exits. etcd needs the same lock, so it cannot start on this data
+# Locks etcd's database file until the script exits. etcd needs the same lock, so it cannot start on that file
 # meanwhile.
 lock_etcd_database() {
   local file="$1"
@@ -1776,19 +1782,19 @@ lock_etcd_database() {
   if [[ ! -e "${file}" ]]; then return; fi
   exec {descriptor}<"${file}"
   if ! take_lock "${DEADLINE_STOP}" "${descriptor}"; then
-    die 78 "a process has ${DATA_DIR}/${file} open" 'stop it (fuser -v lists it), then run this script again'
+    die 78 "a process has ${DATA_DIR}/${file} open" 'stop that process (fuser -v lists it), then run this script again'
   fi
 }
 
-# Exits unless every server that was running in phase 1 still answers, or was stopped by this recovery. Someone else may
-# have stopped a missing server to run a second recovery there, which would cause split brain.
+# Exits unless every server that was running in phase 1 still answers, or was stopped by this recovery. If a server has
+# gone missing, someone may have stopped it to run a second recovery there. Two recoveries would cause split brain.
 require_no_concurrent_recovery() {
   local host
   for host in ${RESTORE[survivors]:-}; do
     if ! poll_until "${DEADLINE_FRESH}" "${host}, which was running in phase 1" \
       'running|stopped' probe_surviving_server "${host}"; then
       die_timed_out "${host} was running in phase 1 and no longer answers, so someone else may be recovering it" \
-        "make sure that nobody is, then run ${PREPARE_SCRIPT} again and confirm that ${host} is fenced"
+        "make sure that nobody else is recovering that host, then run ${PREPARE_SCRIPT} again and confirm that ${host} is fenced"
     fi
   done
 }
@@ -1796,31 +1802,32 @@ require_no_concurrent_recovery() {
 # Prints `running` if another server's etcd is listening. Otherwise prints the state of that server's service.
 probe_surviving_server() {
   local host="$1"
-  if is_listening "${PEER_URL_OF["${host}"]}"; then echo running; else probe_remote_service "${host}"; fi
+  if is_listening "${PEER_URL_OF["${host}"]}"; then echo running; else probe_remote_control_plane "${host}"; fi
 }
 
 # Exits unless the other servers still have no leader and no majority, and none has newer data. Each of phases 2 to 4
-# repeats this check, because a fenced host may have come back. The argument is the connection timeout. Phases pass 0.3
-# s to keep the outage short, except when they expose the restored data to other hosts. They then use the default, which
-# lets TCP resend a lost packet.
+# repeats this check, because a fenced host may have come back.
+# The argument is the connection timeout, usually 0.3 s to keep the outage short. Before other hosts can reach the
+# restored data, a phase uses the longer default instead, which gives TCP time to resend a lost packet.
 require_no_other_cluster() {
   local seconds="${1:-}" revision
   assess_quorum_of_servers "${OTHER_SERVERS[*]}" "${seconds}"
   if [[ "${QUORUM_VERDICT}" == 'kept' ]]; then record_old_cluster_leader "${RESTORE[currentRevision]:-}"; fi
-  require_no_leader
+  require_no_etcd_leader
   require_no_majority 'power them off and run this script again, or return to the old cluster with rollback.sh'
   if has_started_restored_cluster; then return 0; fi
   revision=$(<"${RUN_DIR}/revision")
-  require_highest_revision "${revision}"
+  require_no_newer_data_elsewhere "${revision}"
   if has_seen_old_cluster_leader; then
     die 78 'the old cluster has had a leader since phase 1, so a replica may have taken over there' \
       "run ${PREPARE_SCRIPT} again; it keeps the work done so far"
   fi
 }
 
-# Records that the old cluster has gone on without this host: another server was seen with a leader. The evidence must
-# be saved, because the operator may power that server off next. The argument is the revision of this host's data. A dry
-# run saves the evidence only if its restore plan may be applied later (--save-plan, or an interactive recover.sh).
+# Saves the fact that another server was seen with a leader, which means that the old cluster has gone on without this
+# host. The operator may power that server off next, and no probe would then show the fact. The argument is the revision
+# of this host's etcd data. A dry run saves the fact only if its restore plan may be applied later: with --save-plan, or
+# under an interactive recover.sh.
 record_old_cluster_leader() {
   local revision="$1"
   if [[ -z "${revision}" ]]; then return 0; fi
@@ -1829,8 +1836,8 @@ record_old_cluster_leader() {
   run write_file plan-recovery/leader-seen <<<"${revision}"
 }
 
-# Succeeds if the restore plan is wrong to treat this host's etcd data as current. The evidence is that the old cluster
-# was seen with a leader (see record_old_cluster_leader), and this host's revision has not advanced since.
+# Succeeds if this host's etcd data may be out of date, although the restore plan treats it as current. That is so if
+# the old cluster was seen with a leader (record_old_cluster_leader), and this host's revision has not risen since.
 has_seen_old_cluster_leader() {
   [[ -n "${RESTORE[currentRevision]:-}" && -e plan-recovery/leader-seen ]] \
     && ((RESTORE[currentRevision] <= $(<plan-recovery/leader-seen)))
@@ -1852,7 +1859,7 @@ load_restore_plan() {
   if [[ "${RESTORE[format]:-} ${RESTORE[checksum]:-}" != "restore-plan/1 ${checksum%% *}" ]]; then
     die 78 "${file} is damaged, has been edited, or is not a restore plan" "${fix}"
   elif [[ "${RESTORE[recoveryHost]}" != "${HOST}" ]]; then
-    die 78 "${file} is a plan for ${RESTORE[recoveryHost]}, not ${HOST}" "${fix}"
+    die 78 "${file} is a restore plan for ${RESTORE[recoveryHost]}, not ${HOST}" "${fix}"
   elif [[ "${RESTORE[bundle]}" != "${PLAN}" ]]; then
     die 78 "${file} was made with another bundle" "use that bundle, or ${fix}"
   fi
@@ -1900,8 +1907,8 @@ jq_read_restore_plan() {
 
 # == new-addresses.sh
 
-# Updates the address variables of hosts whose IP address has changed. The changes saved in plan-recovery/addresses
-# apply first, then --moved and --address. The arguments are the data directories in which to look for that file.
+# Updates the address variables of hosts whose IP address has changed. Reads the file plan-recovery/addresses, and then
+# the options --moved and --address, which override it. The arguments are the data directories that may have that file.
 load_new_addresses() {
   local directory host former address move
   local moves="${OPTIONS[--moved]:-}"
@@ -1909,7 +1916,7 @@ load_new_addresses() {
   for directory in "$@"; do
     if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
     while read -r host former address; do
-      # Skip a saved change if the inventory no longer has the former address: this bundle was compiled after the move.
+      # Skip a saved move if the inventory lacks the former address, because the bundle was then compiled after it.
       if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then set_host_address "${host}" "${address}"; fi
     done <"${directory}/plan-recovery/addresses"
     break
@@ -1961,8 +1968,8 @@ has_moved() {
   [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
 }
 
-# Succeeds if this host's certificates and configuration may contain an old IP address: the host has moved, or --address
-# was given. --address counts even if it matches the inventory, which may be newer than those files.
+# Succeeds if this host has moved, or --address was given. Its certificates and configuration may then have an old IP
+# address. --address counts even if it matches the inventory, because the inventory may be newer than those files.
 has_own_address_changed() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
 
 # Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host whose IP address differs from the one in the inventory.
@@ -1978,12 +1985,13 @@ list_address_changes() {
 # == swarm/repetition.sh
 # Decides whether to retry a Docker command after a timeout, when the command may have taken effect anyway. Most
 # commands are safe to repeat. The exceptions are:
-# - service update: a second --force restarts the service again, and a second --constraint-add adds a duplicate. After a
-#   second --mount-add, Swarm never schedules the task that is waiting for a lost server.
-# - swarm leave, node update --label-rm, service create and service rm, which fail the second time.
+# - service update --force, which would restart the service again
+# - service update --constraint-add, which would add a duplicate
+# - service update --mount-add, after which a lost server's service would never start when the server returns
+# - swarm leave, node update --label-rm, service create and service rm, which fail the second time
 
-# Prints a service's spec before an update that must not run twice. After a timeout, a changed spec shows that the
-# update has taken effect. For any other Docker command, prints nothing.
+# Prints a service's current spec if the arguments are a "docker service update" that must not run twice. Otherwise
+# prints nothing. If the update times out, the caller compares the specs to learn whether it has taken effect.
 get_spec_before_update() {
   local unrepeatable='^service update (.* )?--(force|constraint-add|mount-add) '
   if [[ "$*" =~ ${unrepeatable} ]]; then
@@ -2031,7 +2039,7 @@ probe_service_existence() {
 # ==== 5. State ========================================================================================================
 
 # == set-aside.sh
-# A recovery deletes no data. Whatever it replaces is moved to RUN_DIR/before, from where a rollback can put it back.
+# A recovery deletes no data. It moves the old files into the directory RUN_DIR/before, so a rollback can put them back.
 
 # Prints a digest of the names, inodes, sizes and modification times of the files in an etcd data directory. Renaming
 # the directory does not change the digest, but writing, replacing or deleting a file does.
@@ -2054,7 +2062,7 @@ get_original_data_dir() {
 # == swarm/placement.sh
 
 # Prints the state of the Swarm node that a service runs on, such as ready or down.
-probe_service_node() {
+probe_service_node_state() {
   local service="$1"
   local node task
   node=$(docker_once service inspect "${service}" | jq -r '[.[0].Spec.TaskTemplate.Placement.Constraints[]?
@@ -2063,11 +2071,11 @@ probe_service_node() {
     task=$(docker_once service ps -q "${service}" | sed -n 1p) || return
     node=$(docker_once inspect "${task}" | jq -r '.[0].NodeID // empty') || return
   fi
-  probe_node "${node}"
+  probe_swarm_node_state "${node}"
 } 2>/dev/null
 
 # Prints the state of a Swarm node, such as ready or down.
-probe_node() {
+probe_swarm_node_state() {
   local node="$1"
   docker_once node inspect --format '{{.Status.State}}' "${node:-none}" | grep .
 } 2>/dev/null
@@ -2170,6 +2178,7 @@ get_backup_metadata() {
 # a manager with a leader. docker-state.json has some of them only on the node that created the Swarm.
 jq_swarm_settings() {
   jq '
+    # Splits ADDRESS:PORT into an object.
     def endpoint: strings | capture("^\\[?(?<address>.*?)\\]?:(?<port>[0-9]+)$") | .port |= tonumber;
 
     input.Swarm as $swarm | (first(inputs) // {}) as $node | $swarm.Cluster as $cluster
@@ -2222,7 +2231,7 @@ assess_quorum_from_probes() {
 }
 
 # Exits unless etcd has stopped at the former address of every server that has moved.
-# Then probes the given servers, with a connection timeout of `seconds`, and decides whether quorum is lost.
+# Then probes the given servers, and decides whether quorum is lost. The second argument is the connection timeout.
 assess_quorum_of_servers() {
   local servers="$1" seconds="${2:-}"
   require_no_etcd_at_old_addresses "${seconds}"
@@ -2235,7 +2244,7 @@ assess_quorum_of_servers() {
 }
 
 # Exits if the latest probes have found a server that has a leader, or might have one.
-require_no_leader() {
+require_no_etcd_leader() {
   local host="${QUORUM_HOSTS%% *}"
   if [[ "${QUORUM_VERDICT}" == 'kept' ]] && has_marker_file id; then
     die 78 "${host} has a leader: continuing would cause split brain" \
@@ -2256,18 +2265,18 @@ require_no_majority() {
   if [[ "${QUORUM_VERDICT}" != 'lost' ]]; then die 78 "${QUORUM_HOSTS} can elect a leader: ${TALLY}" "${fix}"; fi
 }
 
-# Exits if a voting member is not in this bundle's inventory, because the scripts could not probe that server, ask for
-# it to be fenced, or keep it stopped.
+# Exits if a voting member is not in this bundle's inventory. The scripts could neither probe such a server, nor have it
+# fenced, nor keep it stopped.
 require_server_in_inventory() {
   local name="$1"
   if ! is_one_of "${name}" "${SERVERS[@]}"; then
     die 78 "${name} is a server of this cluster, but not in this bundle's inventory" \
-      'use a current bundle, or add it to the inventory as a server and compile again'
+      'use a current bundle, or add that server to the inventory and compile again'
   fi
 }
 
 # Exits if another running server has, or might have, newer data than this revision.
-require_highest_revision() {
+require_no_newer_data_elsewhere() {
   local revision="$1"
   local running host first=''
   if has_marker_file id; then first='roll back here with rollback.sh, then '; fi
@@ -2288,8 +2297,8 @@ require_highest_revision() {
 # == former-addresses.sh
 # Finds etcd members and certificates that still use a host's old IP address after that address has changed.
 
-# Exits unless etcd has stopped at the former address of every server that has moved. The old machine could still be
-# running in the old cluster. The other checks would miss it, because they probe only the new address.
+# Exits unless etcd has stopped at the former address of every server that has moved. The machine at that address could
+# still be running the old cluster. The other checks would miss that machine, because they probe only the new address.
 require_no_etcd_at_old_addresses() {
   local seconds="${1:-1.3}" # allows for one lost packet
   local host former url listening fix
@@ -2316,15 +2325,15 @@ require_no_etcd_at_old_addresses() {
 
 # == members.sh
 
-# Calls one of etcd's HTTP endpoints. They work without quorum, because they need only a client certificate. etcdctl
-# would need a login, which etcd cannot accept without quorum.
+# Calls one of etcd's HTTP endpoints. These work without quorum, because they need only a client certificate. etcdctl
+# does not, because it must log in, and a login needs quorum.
 etcd_http_request() {
   local seconds="$1"
   http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
 }
 
 # Asks the etcd member at a client URL whether it has a leader. Prints yes, no, or silent if there is no usable answer.
-probe_leader() {
+probe_etcd_has_leader() {
   local client_url="$1"
   local health
   health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") \
@@ -2352,9 +2361,9 @@ get_revision_from_metrics() {
     | awk '$1 == "etcd_debugging_mvcc_current_revision" { printf "%.0f\n", $2; found = 1 } END { exit !found }'
 }
 
-# Prints an etcd member's revision, read from its peer port. This works even if the client port does not answer yet: a
-# member serves clients only after it has first had a leader.
-get_revision_from_peer() {
+# Prints an etcd member's revision, read from its peer port. This works even if the member has had no leader since it
+# started. Its client port does not answer in that state.
+get_revision_from_peer_port() {
   local peer_url="$1"
   etcd_http_request "${DEADLINE_ETCD}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
     | jq -ne 'input.header.revision | numbers' 2>/dev/null
@@ -2390,14 +2399,14 @@ probe_server() {
 probe_server_at_urls() {
   local api_url="$1" client_url="$2" peer_url="$3"
   local has_leader api_state='silent' voters revision
-  has_leader=$(probe_leader "${client_url}") || return
+  has_leader=$(probe_etcd_has_leader "${client_url}") || return
   if [[ "${has_leader}" == 'silent' ]]; then api_state=$(probe_api "${api_url}" 2) || return; fi
 
   if [[ "${has_leader}" == 'yes' || "${api_state}" == 'serving' ]]; then
     echo serving
   elif voters=$(get_known_voters "${peer_url}"); then
     if [[ "${has_leader}" == 'silent' ]] || ! revision=$(get_revision_from_metrics "${client_url}"); then
-      revision=$(retry_once get_revision_from_peer "${peer_url}") || revision='unknown'
+      revision=$(retry_once get_revision_from_peer_port "${peer_url}") || revision='unknown'
     fi
     echo "running ${revision} ${voters} ${has_leader}"
   else
@@ -2469,16 +2478,19 @@ probe_api() {
 # TALLY is a phrase that says how many voting members can run.
 jq_assess_server_probes() {
   jq '
-    # The rule that decides whether quorum is lost, for phases 1 to 4 and triage.sh. Tests make watch.sh agree.
+    # The rule that decides whether quorum is lost, for phases 1 to 4 and triage.sh.
+    # watch.sh has its own version of the rule, and tests check that the two agree.
     # The input lists every server as {id, state, voters}. `state` is a result of probe_server, or `startable` for a
     # stopped member with intact data. `voters` is the list of voting members that the server reports, or null.
 
     def quorum_size: length / 2 | floor + 1;
+    # Returns the IDs of the servers that are in any of the given states.
     def ids_in(states): map(select(.state | IN(states)).id);
 
     # Returns each server'\''s list of voting members, because the servers can disagree. If no server reports a list,
     # returns the inventory'\''s servers as the only list.
     def reported_voter_lists: [.[].voters | values] as $lists | if $lists == [] then [map(.id)] else $lists end;
+    # Returns the voting members that are not in the inventory.
     def list_unknown_voters: (reported_voter_lists | add | unique) - map(.id) - ["(unstarted)"];
 
     # Counts the voting members that can run. Servers may report different member lists, and quorum is lost only
@@ -2527,9 +2539,9 @@ list_recorded_promotion_holds() {
   { list_promotion_hold_files && jq -r '.holds | keys[]' <<<"${records}"; } | sort -u | sort -V
 }
 
-# Prints the nodes that are still held. Normally only etcd counts, because this host's files in plan-recovery/holds/ can
-# list a hold that another host has ended. After a rollback has stopped instances, those files count too. They then list
-# the nodes that will be held again when the instances start.
+# Prints the nodes that are still held, according to etcd. This host's files in plan-recovery/holds/ are normally
+# ignored, because another host may have ended a hold. The exception is a rollback that has stopped instances. The files
+# then list the nodes to hold again when those instances start.
 list_active_promotion_holds() {
   local records="$1"
   if has_any_file plan-recovery/stopped/*; then
@@ -2547,8 +2559,8 @@ list_promotion_hold_files() {
 }
 
 # == effects.sh
-# Describes the possible effects of the promote script. The operator sees these lines in the confirmation prompt of that
-# script, and of every script that starts it.
+# Describes the possible effects of the promote script. The operator sees them in its confirmation prompt, and in the
+# prompt of every script that calls it.
 
 # Tells the operator, for the confirmation prompt, that an instance of each held node may be promoted.
 announce_held_nodes() {
@@ -2570,7 +2582,7 @@ announce_held_node() {
 # == swarm/docker.sh
 
 # Prints all Swarm nodes as a JSON array.
-get_nodes() {
+get_swarm_nodes() {
   local listing
   local -a ids
   listing=$(docker_retry node ls --quiet)
@@ -2585,11 +2597,11 @@ get_nodes() {
 require_no_other_recovery_in_swarm() {
   local own_node recoveries
   own_node=$(get_docker_info .Swarm.NodeID)
-  recoveries=$(get_nodes | jq -r --arg own "${own_node}" '.[] | select(.ID != $own and .Status.State != "down")
+  recoveries=$(get_swarm_nodes | jq -r --arg own "${own_node}" '.[] | select(.ID != $own and .Status.State != "down")
     | "\(.Spec.Labels["plan.recovery"] | strings) on node \(.ID)"')
   if [[ -n "${recoveries}" ]]; then
     die 78 "another host of this Swarm is being recovered: ${recoveries}" \
-      'continue with its bundle; if that recovery is over: docker node update --label-rm plan.recovery NODE'
+      'finish the recovery on that host; if it is already over: docker node update --label-rm plan.recovery NODE'
   fi
 }
 
@@ -2675,9 +2687,9 @@ get_source_address() {
 # Works around a side effect of "docker swarm init --force-new-cluster", which can cut this host's databases off from
 # those on other hosts for up to 90 s.
 #
-# That command restarts Docker's network agent, which announces by gossip that it is leaving. After that announcement,
-# the other Swarm nodes try to reconnect only once a minute. Without it, they try every second. So these functions block
-# the announcement with a temporary routing rule.
+# That command restarts Docker's network agent, which announces over Swarm's gossip protocol that it is leaving.
+# After that announcement, the other Swarm nodes try to reconnect only once a minute. Without it, they try every second.
+# So these functions block the announcement with a temporary routing rule.
 
 # Adds a routing rule that drops Docker's outgoing gossip, so that other Swarm nodes never hear this node leave, and
 # reconnect to it sooner. This only saves time, so a failure is ignored. A reboot removes the rule.
@@ -2717,13 +2729,14 @@ is_gossip_muted() {
 
 # == settings.sh
 
+# Prints one value from SWARM_SETTINGS, selected by a jq filter.
 get_swarm_setting() {
   local filter="$1"
   jq -r "${filter} // empty" <<<"${SWARM_SETTINGS}"
 }
 
-# If the given address reaches this machine through NAT, prints the local address to listen on. Docker refuses to choose
-# among several interfaces by itself.
+# If this machine is behind NAT, prints the local address that corresponds to the given public address. Docker must be
+# told to listen there, because it refuses to choose among several interfaces.
 get_address_behind_nat() {
   local address="$1"
   if is_own_address "${address}" && ! has_interface_with_address "${address}"; then get_source_address "${address}"; fi
@@ -2778,8 +2791,8 @@ jq_swarm_init_options() {
 # Some jobs, such as promotion and row repair, are scripts of their own, which other scripts start as one of their steps.
 
 # Runs another recovery script under this script's lock, and returns its exit status. The child runs in the background,
-# because bash handles a signal at once only during `wait`. The argument `name` keeps the PID files of parallel children
-# apart.
+# because bash delays signal handlers during a foreground command. The argument `name` is used for the child's PID file,
+# so that parallel children do not share a file.
 run_child_script() {
   local name="$1" script="$2" arguments=("${@:3}")
   local pid_file="${SHARED_SCRATCH}/child-script.${name}" status=0
@@ -2791,7 +2804,7 @@ run_child_script() {
   return "${status}"
 }
 
-# Runs another script of this bundle with this script's common options, and exits if it fails.
+# Runs another script of this bundle, and exits if it fails. Passes on common options such as --verbose.
 run_bundle_script() {
   local name="${1##*/}" script="${SELF%/*/*}/$1" arguments=("${@:2}")
   local given status=0
@@ -2805,8 +2818,8 @@ run_bundle_script() {
   if ((status != 0 && status != 3)); then exit "$((status == 1 ? 70 : status))"; fi
 }
 
-# Runs check.sh, or a script in rare/, on behalf of a phase. The child shares the phase's scratch directory, so a backup
-# is extracted only once, and the operator enters its key only once.
+# Runs check.sh, or a script in rare/, from one of phases 1 to 4. The child shares the phase's temporary directory, so a
+# backup is extracted only once, and the operator enters the backup key only once.
 run_script_for_phase() { PLAN_SCRATCH="${SCRATCH}" run_bundle_script "$@"; }
 
 # Runs one step of a script in rare/, the folder for steps that most recoveries skip. A dry run only lists the step.
@@ -2826,6 +2839,7 @@ stop_child_scripts() {
 
 # == data-directory.sh
 
+# Prints the path if it is a directory, and otherwise its nearest parent that exists.
 get_nearest_existing_directory() {
   local path="$1"
   until [[ -d "${path:-/}" ]]; do path="${path%/*}"; done
@@ -2855,7 +2869,7 @@ require_movable_etcd_data() {
   )
   if [[ -n "${blockers}" ]]; then
     die 78 "${DATA_DIR} has a symlink or mount point at: ${blockers}" \
-      'replace each with a real directory or file that has the same data'
+      'replace each of those paths with a real directory or file that has the same data'
   fi
   for path in . "${renamed[@]}"; do
     if [[ -e "${path}" && ! -w "${path}" ]]; then
@@ -2864,8 +2878,8 @@ require_movable_etcd_data() {
   done
 }
 
-# Prints the mount points that would prevent renaming the data. Other mount points in the data directory are allowed,
-# because databases and backups may have their own disks.
+# Prints the mount points that would prevent renaming the etcd data or the credentials. Other mount points in the data
+# directory are allowed, because databases and backups may have their own disks.
 get_mounts_blocking_rename() {
   local escaped mount_point
   while read -r _ _ _ _ escaped _; do
@@ -2897,13 +2911,13 @@ has_generated_config() {
 }
 
 # == effects.sh
-# Makes sure that the operator has confirmed each effect of a script, such as "host-2 is removed". A dry run lists the
-# effects, and recover.sh shows them. With --apply, the script works out its effects again, and stops at any new one.
+# Makes sure that the operator has confirmed each effect of a script, such as "host-2 is removed". recover.sh shows the
+# effects that a dry run finds. With --apply, the script works them out again, and stops if one is new.
 
-# Declares one effect of this script. A dry run adds the effect to the confirmation prompt of recover.sh. With --apply,
-# exits if the operator has confirmed a prompt without this effect. The arguments are:
+# Declares one effect of this script, such as the removal of a host. A dry run adds the effect to the confirmation
+# prompt of recover.sh. With --apply, exits if the confirmed prompt lacked this effect. The arguments are:
 # - subject: what is affected (a host, a database or DATABASE:NODE)
-# - effect: KIND or KIND:VALUE:VALUE. It must have every value in the description, because descriptions are not compared
+# - effect: KIND or KIND:VALUE:VALUE. Descriptions are not compared, so include every value that the description shows
 # - description: the text that the operator sees
 announce_planned_effect() {
   local subject="$1" effect="$2" description="$3"
@@ -2926,8 +2940,8 @@ exit_to_confirm_again() {
   exit 75
 }
 
-# Succeeds if the operator has confirmed this script's effects in recover.sh. Fails in phases 2 to 4, because the
-# operator confirms them together with phase 1. Also fails in a child script, which is confirmed with its parent.
+# Succeeds if the operator has confirmed this script's own effects in recover.sh. Fails in phases 2 to 4, which are
+# confirmed together with phase 1. Also fails in a child script, which is confirmed with its parent.
 has_operator_confirmed_script() {
   can_prompt_operator && ! is_step_of_another_script && has_match -xF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
 }
@@ -2966,8 +2980,8 @@ record_event() {
   record_events "${event}}"
 }
 
-# Records one event for each line of JSON. Until the preflight checks have passed, events are only queued in memory
-# (EVENT_QUEUE). So a dry run records nothing, and neither does a run that fails those checks.
+# Writes events, one line of JSON each, to the log and to syslog. Until the preflight checks have passed, events are
+# only queued in memory (EVENT_QUEUE). So nothing is recorded by a dry run, or by a run that fails those checks.
 record_events() {
   local events="$1"
   local event
@@ -2978,13 +2992,13 @@ record_events() {
   # A colon after the script's name marks the line as an event, unlike an ordinary message that contains JSON.
   while IFS= read -r event; do LOG_NAME="${LOG_NAME}:" log "${event}"; done <<<"${events}" || true
   flush_to_disk "${LOG_FILE}" || true
-  # Errors are not sent to syslog: they may quote database rows, and more people can read syslog than this log.
+  # Errors are not sent to syslog, because they may quote database rows, and syslog has more readers than our log.
   if [[ "${events}" == '{"event":"error"'* ]]; then return 0; fi
   with_timeout 2 logger --tag plan-recovery --size 8192 <<<"${LOG_NAME} ${events//$'\n'/$'\n'${LOG_NAME} }" || true
 } 2>/dev/null
 
-# Logs a command that changes something, and counts it, so that the `end` event can report the number of changes. Each
-# change appends one byte to a file, because a counter variable would miss the changes made in subshells.
+# Logs and counts a command that changes something. The count is reported when the script ends. Each change appends one
+# byte to a file, because a counter variable would miss the changes made in subshells.
 log_change() {
   local command="$1"
   debug "run: ${command}"
@@ -2992,7 +3006,7 @@ log_change() {
 }
 
 # == failures.sh
-# Error handling. A failed query must never be mistaken for the answer "no". So when a query fails, a function that
+# Error handling. A failed query must never be mistaken for the answer "no". After such a failure, a function that
 # prints a value returns an error, and a yes/no function aborts the script. Yes/no functions check the status of every
 # command themselves, because bash disables `set -e` inside a condition.
 
@@ -3001,7 +3015,7 @@ abort() {
   local status="$?"
   if ((status == 0)); then status=1; fi
   if ((BASHPID != ${JOB_PID:-$$})); then exit "${status}"; fi
-  report_failed_read "${status}" "${BASH_LINENO[0]}"
+  exit_after_failed_query "${status}" "${BASH_LINENO[0]}"
 }
 
 # Succeeds if an exit status is one that `die` uses (64 to 78), which means that the error has already been printed.
@@ -3011,7 +3025,7 @@ is_die_exit_status() {
 }
 
 # Exits after a query has failed. The error names the value that could not be read, and the step that is unfinished.
-report_failed_read() {
+exit_after_failed_query() {
   local status="$1" line="$2"
   local subject='an answer' cause="status ${status}" caller="${FUNCNAME[2]}" option=''
   local -a code etcd_failure=()
@@ -3052,11 +3066,10 @@ has_exit_status() {
   ((actual == expected)) || return "${actual}"
 }
 
-# Tells a program's negative answer, such as "not found", from a malfunction. Succeeds if the program has succeeded or
-# has given a negative answer. The first argument is a regular expression for such answers, and is matched against
-# "STATUS OUTPUT" in lower case. An operating system error, such as a full disk, is always a malfunction, because it
-# often makes a program also report invalid input.
-has_expected_outcome() {
+# Succeeds if a program has worked, even if its answer was negative, such as "not found". Fails on a malfunction. The
+# first argument is a regular expression for the negative answers. It is matched against "STATUS OUTPUT" in lower case.
+# A system error, such as a full disk, is always a malfunction, even if the program also reports invalid input.
+has_valid_answer() {
   local no="$1" status="$2" output="$3"
   if ((status == 0)); then return 0; fi
   if ((status > 128)) || is_out_of_resources_error "${output}" || is_permission_or_io_error "${output}"; then
@@ -3079,8 +3092,8 @@ is_permission_or_io_error() {
   [[ "${output,,}" =~ ${pattern} ]]
 }
 
-# Exits with the error message of a program that failed unexpectedly. If the program was killed, timed out or printed
-# nothing, only returns its status. Partial output is not shown, because it may contain secrets.
+# Exits with the error message of a program that failed unexpectedly. Returns the status instead if the program was
+# killed, timed out or printed nothing. The partial output of such a program is not shown, because it may have secrets.
 report_program_failure() {
   local command="$1" status="$2" output="$3"
   if ((status > 128 || status == 124)) || [[ -z "${output}" ]]; then return "${status}"; fi
@@ -3092,10 +3105,10 @@ report_program_failure() {
 }
 
 # Reports a program's failure as an error, unless the failure only means "no". The first argument is a regular
-# expression that matches "STATUS OUTPUT" for such a negative answer (see has_expected_outcome).
-report_unexpected_outcome() {
+# expression that matches "STATUS OUTPUT" for such a negative answer (see has_valid_answer).
+report_if_malfunction() {
   local no="$1" command="$2" status="$3" output="$4"
-  has_expected_outcome "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
+  has_valid_answer "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
 }
 
 # Runs a command as a yes/no check, and returns 0 for yes and 1 for no. The first argument is a regular expression for
@@ -3104,16 +3117,16 @@ is_successful() {
   local no="$1" command=("${@:2}")
   local output status=0
   output=$("${command[@]}" 2>&1) || status=$?
-  report_unexpected_outcome "${no}" "${command[*]}" "${status}" "${output}" || abort
+  report_if_malfunction "${no}" "${command[*]}" "${status}" "${output}" || abort
   ((status == 0))
 }
 
-# Runs a command and prints its output. The first argument is a pattern for harmless failures, which return 0.
+# Runs a command and prints its output. Ignores a failure if "STATUS OUTPUT" matches the regex in the first argument.
 get_output_allowing_failure() {
   local no="$1" command=("${@:2}")
   local output status=0
   output=$("${command[@]}" 2>&1) || status=$?
-  report_unexpected_outcome "${no}" "${command[*]}" "${status}" "${output}" || return
+  report_if_malfunction "${no}" "${command[*]}" "${status}" "${output}" || return
   printf '%s\n' "${output}"
 }
 
@@ -3133,7 +3146,7 @@ take_lock() {
 # Rule: the scripts use these functions in place of those three commands.
 
 # Prints attributes of a file, in a format of find -printf. Follows symbolic links.
-describe_file() {
+get_file_attributes() {
   local format="$1" files=("${@:2}")
   find -L "${files[@]}" -maxdepth 0 -printf "${format}\n"
 }
@@ -3141,7 +3154,7 @@ describe_file() {
 # Prints the KiB that are available in the file system of a path.
 get_free_space() { measure_file_system %a "$1"; }
 
-# Prints a block count of a path's file system, converted to KiB. The count is chosen by a `stat -f` format.
+# Prints the free or total space of a path's file system, in KiB. The first argument is a `stat -f` format: %a or %b.
 measure_file_system() {
   local field="$1" path="$2"
   local answer
@@ -3155,9 +3168,9 @@ flush_to_disk() { with_timeout 600 sync --data -- "$@"; }
 # == heartbeat.sh
 # Prints "Still working" whenever a script has printed nothing for a while, so that it does not appear to hang.
 
-# Starts the background process that prints "Still working", unless a parent script has already done so. A subshell
-# starts the process, so that it is not a child of this shell. With such a child, even a disowned one, `wait` could
-# hang: when bash misses the exit of a job, it keeps waiting as long as any child is left.
+# Starts the background process that prints "Still working", unless a parent script has already done so. The process is
+# started from a subshell, because a direct child, even a disowned one, could make `wait` hang. When bash misses the
+# exit of a job, it keeps waiting as long as any child is left.
 start_heartbeat() {
   if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then return 0; fi
   mkfifo -- "${SCRATCH}/heartbeat"
@@ -3170,8 +3183,8 @@ start_heartbeat() {
   export PLAN_HEARTBEAT_FD
 }
 
-# Kills the process that prints "Still working", and waits for it to exit. This watches /proc/PID/cwd, which disappears
-# at once. The PID itself may remain for seconds, until init reaps the process.
+# Kills the process that prints "Still working", and waits for it to exit. The exit is detected by /proc/PID/cwd, which
+# disappears at once. The PID itself may remain for seconds, until init reaps the process.
 stop_heartbeat() {
   local deadline=$((SECONDS + 3))
   if [[ -z "${HEARTBEAT_PID:-}" ]]; then return 0; fi
@@ -3242,14 +3255,14 @@ query_each_in_parallel() {
 
 # == network.sh
 
-# Prints the IP addresses of a host name or address. Prints nothing if the name is unknown, and also if no name server
-# answers. To test whether a host is up, use look_up_host, which tells those two cases apart.
+# Prints the IP addresses of a host name or address. Prints nothing if the name is unknown, or if no name server
+# answers. Before testing whether a host is up, use look_up_host instead, which exits if no name server answers.
 get_ip_addresses() {
   local address="$1"
   local entries not_found=2 timed_out=124
   if ! is_host_name "${address}"; then
     printf '%s\n' "${address}"
-  elif entries=$(call_resolver getent ahosts "${address}"); then
+  elif entries=$(run_with_short_dns_timeout getent ahosts "${address}"); then
     awk '!seen[$1]++ { print $1 }' <<<"${entries}"
   else
     has_exit_status "${not_found}" || has_exit_status "${timed_out}"
@@ -3270,7 +3283,7 @@ look_up_host() {
 
 # Runs a program that looks up a host name. The outage may have taken down a name server too, so the resolver is told to
 # try the next name server after 1 s instead of 5 s.
-call_resolver() {
+run_with_short_dns_timeout() {
   local seconds=$((${WAIT_FACTOR:-1} < 5 ? ${WAIT_FACTOR:-1} : 5))
   RES_OPTIONS="attempts:5 timeout:${seconds}" with_timeout 30 "$@"
 }
@@ -3281,13 +3294,13 @@ is_host_name() {
   [[ ! "${address}" =~ ^[0-9.]*$|: ]]
 }
 
-# Succeeds if the resolver says that a host name does not exist. getent fails in the same way when no name server
-# answers. So this tries to connect with bash instead, whose error message gives the reason.
+# Succeeds if the resolver says that a host name does not exist. getent cannot tell an unknown name from a dead name
+# server. So this tries to connect with bash instead, whose error message gives the reason.
 is_name_unknown() {
   local name="$1"
   local error
   # shellcheck disable=SC2016  # expanded by the inner bash
-  error=$(call_resolver bash -c '</dev/tcp/"$0"/"$1"' "${name}" 0 2>&1) || true
+  error=$(run_with_short_dns_timeout bash -c '</dev/tcp/"$0"/"$1"' "${name}" 0 2>&1) || true
   [[ "${error}" =~ 'Name or service not known'|'No address associated' ]]
 }
 
@@ -3350,8 +3363,8 @@ probe_port() {
   echo "${best}"
 }
 
-# Prints `open`, `refused` or `silent` (no answer) for a port. An error on this machine makes the function fail instead.
-# Printing `silent` would be unsafe then, because the server would appear to be down although it may have quorum.
+# Prints `open`, `refused` or `silent` (no answer) for a port. Fails if the error is on this machine. Printing `silent`
+# would be unsafe then, because a server that has quorum would appear to be down.
 probe_ip_address() {
   local ip_address="$1" port="$2" seconds="$3"
   local error status=0
@@ -3412,8 +3425,8 @@ http_request() {
 }
 
 # Succeeds if the last curl command failed because of the server, the network or a certificate. Other failures, such as
-# a full disk, say nothing about the server. An unreadable local certificate counts as a certificate failure, so that
-# the scripts go on and let this machine join. That case arises on a new machine, or after a power cut.
+# a full disk, say nothing about the server. A local certificate that curl cannot read also counts. That is common on a
+# new machine or after a power cut, and must not stop the scripts that join the machine to the cluster.
 is_http_or_network_error() {
   local status="$?"
   case "${status}" in
@@ -3475,7 +3488,7 @@ set_option() {
   OPTIONS["${flag}"]="${value}"
 }
 
-# Prints those of the given flags that this script was called with, and their values, one word per line.
+# Prints each flag in the arguments that is also on this script's command line, with its value. One word per line.
 list_given_options() {
   local flag
   for flag in "$@"; do
@@ -3490,7 +3503,7 @@ is_step_of_another_script() { [[ -n "${PLAN_LOCK_FD:-}" ]]; }
 
 # == output.sh
 
-# Messages go to descriptor 3, so that command substitutions never capture them. A closed terminal is not an error.
+# Prints a message with the time. It goes to descriptor 3, so that $(...) never captures it. Write errors are ignored.
 print_line() {
   local text="$1"
   if has_session_dropped; then return 0; fi
@@ -3554,7 +3567,7 @@ request_prompt_for_option() {
   add_to_summary "Request: ${flag} ${suggestion}"
 }
 
-# Prints advice for the operator. Under recover.sh, the advice is only logged, because recover.sh ends with its own.
+# Prints advice, such as what to run next. Under recover.sh, only logs it, because recover.sh gives its own advice.
 advise() {
   local text="$1"
   if is_run_by_recover_sh; then debug "${text}"; else info "${text}"; fi
@@ -3581,9 +3594,9 @@ report_error() {
 # == processes.sh
 # Ends the background jobs when a script exits. Their subshells are ended too, because a job does not forward signals.
 
-# Terminates all background jobs. Every process is suspended first, so that none can start a new process, or report
-# another's termination as a failure.
-stop_jobs() {
+# Terminates all background jobs. All their processes are suspended first. Otherwise one of them could start a new
+# process, or report the termination of another as a failure.
+stop_background_jobs() {
   local running pid frozen
   local -a pids
   running=$(jobs -p)
@@ -3625,8 +3638,8 @@ require_no_open_prompt() {
 
 # == sudo.sh
 
-# Puts sudo before each command in a message, so that an operator who used sudo can paste the command. Reads the message
-# from standard input, and prints it. Error and progress lines stay unchanged, because they only quote commands.
+# Reads a message from standard input, and prints it with sudo before each command, ready for the operator to paste.
+# Error and progress lines stay unchanged, because the commands in them are not meant to be run.
 add_sudo() {
   local commands='bash [^ 0-9-]|journalctl |fuser |kill [0-9]|ss -|ssh [^ ]+ true|ip (address|route) add '
   commands+="|$(get_service_command_pattern)" || return
@@ -3656,7 +3669,7 @@ get_service_command_pattern() {
 # Rule: once sudo has lost the operator's terminal, a script stops printing, and cancels any prompt. The log still gets
 # every line.
 
-# Finds the sudo process, as the nearest ancestor on another terminal, and exports its PID in PLAN_TERMINAL_RELAY.
+# Exports the PID of sudo in PLAN_TERMINAL_RELAY. sudo is taken to be the nearest ancestor process on another terminal.
 find_sudo_process() {
   local pid="$$" own_terminal='' parent terminal
   if [[ -n "${PLAN_TERMINAL_RELAY:-}" || ! -t 3 ]]; then return 0; fi
@@ -3697,7 +3710,7 @@ get_uptime() {
 
 # Runs a program with a time limit in seconds, such as 1.3, and returns 124 if the limit is reached. No other function
 # calls `timeout`. The program gets its own process group, so it survives the SIGHUP of a dropped SSH session. It runs
-# in the background, because bash handles Ctrl-C at once only during `wait`.
+# in the background, because bash would delay the handling of Ctrl-C during a foreground command.
 with_timeout() {
   local seconds="$1"
   local tenths started ended status=0
@@ -3709,7 +3722,7 @@ with_timeout() {
   # process group, because older releases of uutils' timeout would leave the program running.
   if ((BASHPID != $$)); then trap 'kill -- "$!" "-$!" 2>/dev/null || true; exit 130' INT TERM; fi
   wait "$!" || status=$?
-  # Some versions of `timeout` report a timeout as 125 or 137. A program can exit that way too, so check the time.
+  # Some versions of `timeout` report a timeout as 125 or 137. Those have other causes too, so check the elapsed time.
   if ((status == 125 || status == 137)); then
     read -r ended _ </proc/uptime
     if ((10#${ended/./} - 10#${started/./} >= tenths * 10)); then status=124; fi
@@ -3804,11 +3817,11 @@ use_bundled_tools() {
 }
 
 # Verifies the checksums of the bundled tools. Hashing takes about a second, which would prolong the outage in phases 2
-# to 4. So the scripts that recover.sh starts skip the hashing if no file's inode or change time has changed.
+# to 4. So a script skips the hashing if its parent, such as recover.sh, has done it and no file has changed since.
 require_bundled_tool_checksums() {
   local folder="$1" architecture="$2" expected="$3"
   local files found
-  if files=$(describe_file '%p %D %i %s %C@' "${BUNDLED_TOOLS_DIR}"/* 2>&1) \
+  if files=$(get_file_attributes '%p %D %i %s %C@' "${BUNDLED_TOOLS_DIR}"/* 2>&1) \
     && [[ "${PLAN_VERIFIED_TOOLS:-}" == "${expected} ${files}" ]]; then
     return
   fi
@@ -3831,7 +3844,7 @@ require_executable_tools() {
     die 69 "cannot execute ${unusable:-the tools in ${directory}}" \
       'copy the bundle to a file system without noexec, such as /root, and run: chmod 755 tools/*/*'
   fi
-  # A policy such as fapolicyd's can forbid execution although the file modes and the mount allow it, so try each tool.
+  # Try to run each tool, because a security policy such as fapolicyd's can block even an executable file.
   for name in 'age' 'etcd' 'etcdctl' 'etcdutl' 'jq'; do
     if [[ ! -e "${directory}/${name}" ]]; then continue; fi
     status=0
@@ -3852,21 +3865,24 @@ print_version() {
 require_commands() {
   local name
   for name in "$@"; do
-    if ! type -P "${name}" >/dev/null; then die 69 "${name} is not installed" "install it in one of ${PATH}"; fi
+    if ! type -P "${name}" >/dev/null; then
+      die 69 "${name} is not installed" "install it in one of these directories: ${PATH}"
+    fi
   done
 }
 
 # Exits if a tool is older than the given version. The other arguments are a command that prints the tool's version. If
 # that command prints no version, the check passes.
-require_version() {
+require_minimum_version() {
   local minimum="$1" name="$2"
   local version
   version=$(get_tool_version "${@:2}")
   if [[ -n "${version}" ]] && ! is_successful '^1 .*disorder' sort -V -c <<<"${minimum}"$'\n'"${version}"; then
-    die 69 "${name} ${minimum} or later is required, found: ${version}" "install it in one of ${PATH}"
+    die 69 "${name} ${minimum} or later is required, found: ${version}" "install it in one of these directories: ${PATH}"
   fi
 }
 
+# Runs a command such as `jq --version`, and prints the version number in its output, or nothing.
 get_tool_version() {
   local text
   text=$("$@" 2>/dev/null) || text=''
@@ -3875,18 +3891,18 @@ get_tool_version() {
 
 # Exits if jq, openssl or find is unsuitable. GNU's and uutils' find work, but BusyBox's and toybox's lack options.
 require_base_tools() {
-  require_version 1.6 jq --version
-  require_version 1.1 openssl version
+  require_minimum_version 1.6 jq --version
+  require_minimum_version 1.1 openssl version
   if ! has_support_for_options find / -maxdepth 0 -printf ''; then
-    die 69 'find lacks options that this script needs' 'install coreutils (GNU or uutils) and findutils'
+    die 69 'the find command lacks options that this script needs' 'install coreutils (GNU or uutils) and findutils'
   fi
 }
 
 # Runs a command, and fails if the program rejects one of its options.
 has_support_for_options() { is_successful '^[12] .*(unrecognized|unknown|invalid option|bad arg|usage)' "$@"; }
 
-# Exits if any of the programs below is BusyBox's version, which lacks options that the scripts use. This is checked
-# first, because the resulting errors would look like a lock conflict or a damaged file.
+# Exits if any of the programs below is BusyBox's version, which lacks options that the scripts use. This check runs
+# first, because BusyBox's errors would otherwise look like a lock conflict or a damaged file.
 require_no_busybox() {
   local busybox name path
   local -a applets=()
@@ -3909,7 +3925,7 @@ main() {
     exit 0
   fi
   preflight
-  assess_planned_effects
+  list_effects_to_confirm
   if is_dry_run; then
     show_steps
     exit 3
@@ -3923,8 +3939,8 @@ main() {
   advise "Done. Next: ${NEXT}"
 }
 
-# Prints a step's title and calls the step's function. A dry run prints the title and the step's possible changes
-# instead. A title may have further lines with details. A dry run then prints those lines in place of the changes.
+# Prints a step's title and calls the step's function. A dry run does not call the function, but lists the changes that
+# it may make. If the title has further lines with details, a dry run prints those lines instead of the changes.
 step() {
   local title line
   local -a plan
@@ -3940,8 +3956,8 @@ step() {
     for line in "${plan[@]}"; do print_dry_run_detail "    ${line}"; done
     if ((${#plan[@]} == 0)); then show_planned_changes "$*"; fi
   else
-    # Under recover.sh, drop the end of the title, from the word "If". That part describes an action that may not be
-    # needed. The step reports the action itself if it happens.
+    # Under recover.sh, cut the title off at the word "If". The rest describes an action that may not be needed, and
+    # the step prints its own message if it takes that action.
     if is_run_by_recover_sh; then line="${title%%If *}"; else line="${title}"; fi
     if [[ -n "${line}" ]]; then print_line "${line%. }"; fi
     for line in "${plan[@]}"; do info "  ${line}"; done
@@ -3972,8 +3988,8 @@ print_title() {
   fi
 }
 
-# Prints the title of the section of AUDIT.md that describes this script. Does so only under recover.sh, and only if the
-# previous script had a different title.
+# Prints the heading under which AUDIT.md, the review document, describes this script. The heading is printed only under
+# recover.sh, and only if the previous script had a different heading.
 print_review_section_title() {
   local last
   if ! is_run_by_recover_sh; then return 0; fi
@@ -3985,9 +4001,9 @@ print_review_section_title() {
 
 is_dry_run() { [[ -z "${OPTIONS[--apply]:-}" ]]; }
 
-# Lists this run's effects on each host and database, for the operator to confirm. The work is done by the script's own
-# describe_effects function, if it has one. That function also sets IRREVERSIBLE to what this run cannot undo.
-assess_planned_effects() {
+# Lists this run's effects on each host and database, for the operator to confirm. This calls the script's own
+# describe_effects function, if there is one. That function also sets IRREVERSIBLE to what this run cannot undo.
+list_effects_to_confirm() {
   if ! declare -F describe_effects >/dev/null || is_step_of_another_script; then return 0; fi
   if is_dry_run || has_operator_confirmed_script; then
     IRREVERSIBLE=''
@@ -4014,7 +4030,7 @@ move_log_to_disk() {
 }
 
 # Records the script's errors, its exit status and its number of changes as events.
-end_run() {
+log_end_of_run() {
   local status="$1"
   local changes errors
   changes=$(<"${CHANGE_COUNT_FILE}") errors=$(<"${ERROR_FILE}")
@@ -4035,7 +4051,7 @@ begin_run() {
   SHARED_SCRATCH="${SCRATCH}" # a background job replaces SCRATCH with a directory of its own
   # shellcheck disable=SC2034  # check.sh records no events
   LOG_FILE="${SCRATCH}/log" EVENT_QUEUE="${SCRATCH}/events"
-  ERROR_FILE="${SCRATCH}/errors" CHANGE_COUNT_FILE="${SCRATCH}/changes" # end_run reports their contents
+  ERROR_FILE="${SCRATCH}/errors" CHANGE_COUNT_FILE="${SCRATCH}/changes" # recorded as events on exit
   : >"${ERROR_FILE}"
   : >"${CHANGE_COUNT_FILE}"
   trap 'clean_up "$?"' EXIT
@@ -4046,7 +4062,7 @@ begin_run() {
 
   find_sudo_process
   start_heartbeat
-  SCRATCH="${PLAN_SCRATCH:-${SCRATCH}}" # a script that a phase has started shares that phase's directory
+  SCRATCH="${PLAN_SCRATCH:-${SCRATCH}}" # a child script of a phase shares the phase's temporary directory
   require_no_busybox
   if declare -F select_hosts >/dev/null; then select_hosts; fi
   LOG_NAME="${JOB}${TARGET:+:${TARGET}}@${HOST}"
@@ -4057,7 +4073,7 @@ begin_run() {
   load_new_addresses .
 }
 
-# Logs and runs a command that changes something. Its output is shown only if it fails.
+# Logs and runs a command that changes something. The command's output is shown only if it fails.
 run() {
   local running_command # the ERR trap prints this if the command fails
   printf -v running_command '%q ' "$@"
@@ -4077,7 +4093,7 @@ report_failed_command() {
     if ((status == 124)); then retry+=". It timed out: to wait longer, add --wait-factor $((4 * WAIT_FACTOR))"; fi
     die 1 "command failed with status ${status}: ${failed_command% }" "correct the cause, then ${retry}"
   fi
-  report_failed_read "${status}" "${line}"
+  exit_after_failed_query "${status}" "${line}"
 }
 
 # Handles Ctrl-C and SIGTERM: tells the operator how to continue, and exits.
@@ -4095,19 +4111,19 @@ clean_up() {
   trap '' TERM # a second signal would interrupt the cleanup
   set +e
   if ((status == 70)); then status=1; fi # die exits with 70 in place of 1
-  stop_jobs
+  stop_background_jobs
   for hook in "${EXIT_HOOKS[@]}"; do "${hook}" "${status}"; done
   for hook in "${SHARED_SCRATCH}"/exit-hook.*; do # hooks that subshells have registered
     if [[ -e "${hook}" ]]; then "${hook##*.}"; fi
   done
   stop_heartbeat
-  end_run "${status}"
+  log_end_of_run "${status}"
   rm -rf -- "${SHARED_SCRATCH:?}"
   exit "${status}"
 } 2>/dev/null
 
-# Locks the data directory and makes it the working directory. Child processes inherit the lock. So if the script is
-# killed, a tool that it left running still keeps a new run from starting.
+# Locks the data directory and makes it the working directory. Child processes inherit the lock. So even if this script
+# is killed, no new run can start until the programs that it started have exited.
 lock_and_enter_data_dir() {
   local directory
   directory=$(get_nearest_existing_directory "${DATA_DIR}")
@@ -4116,10 +4132,10 @@ lock_and_enter_data_dir() {
   if ! take_lock 10 "${LOCK_FD}"; then
     require_no_open_prompt
     die 75 'another recovery script, or a tool that it started, is running on this machine' \
-      "wait for it (fuser -v ${directory@Q} lists it), then run this script again"
+      "wait for that process to exit (fuser -v ${directory@Q} lists it), then run this script again"
   fi
   if [[ ! -d "${DATA_DIR}" ]]; then
-    mkdir -- "${SHARED_SCRATCH}/empty" # on a new machine, relative paths must not match any file
+    mkdir -- "${SHARED_SCRATCH}/empty" # no data directory yet: work in an empty one, where no file is found
     directory="${SHARED_SCRATCH}/empty"
   fi
   cd -P -- "${directory}"
@@ -4133,5 +4149,5 @@ SELF=$(readlink -f -- "$0")
 RUN_DIR=''            # this recovery's state directory, plan-recovery/PLAN-N; a preflight check sets it
 TARGET=''             # the host that the script acts on, if that is not this host
 EXIT_HOOKS=()         # functions that are called with the exit status
-declare -A OPTIONS=() # the command line, by flag
+declare -A OPTIONS=() # maps each given command-line flag to its value
 main "$@"

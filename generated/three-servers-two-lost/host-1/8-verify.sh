@@ -83,7 +83,7 @@
 #       psql SELECT pg_terminate_backend(...)  (a Spock worker whose connection is dead; Spock starts a new one)  [rarely, if a subscription has not noticed that its provider was lost]  @restart_spock_apply_worker:9
 #       etcdctl put plan-recovery/timelines/<node>/<timeline>  [rarely, if Patroni has failed over by itself]  @record_checked_timeline:6
 #       etcdctl put plan-recovery/approvals/<database>  [rarely, if --accept is given, or an accepted finding is gone]  [rarely, if an approved choice has been applied]  @record_approval_ids_as_applied:10
-#       etcdctl put plan-recovery/accepted/<database>  [rarely, if --accept is given, or an accepted finding is gone]  @save_acceptance:8
+#       etcdctl put plan-recovery/accepted/<database>  [rarely, if --accept is given, or an accepted finding is gone]  @save_accepted_findings:9
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -221,12 +221,12 @@ preflight() {
   require_working_swarm
   require_overlay_networking
   select_hosts_to_restart 'rolling'
-  assess_stack_file
-  select_restart_for_patroni
+  compute_stack_file_corrections
+  schedule_restart_if_patroni_needs_it
   INCIDENT=$(get_recovery_status_from_etcd)
-  if has_finished_cluster_steps; then
+  if is_verified_without_pending_steps; then
     require_healthy_hosts
-    exit_if_verified
+    exit_if_verification_is_current
   elif is_dry_run && ! may_read_rows; then # this is a dry run for recover.sh --status
     REPORTS=$(assess_databases)
     report_databases "${REPORTS}"
@@ -247,7 +247,7 @@ apply() {
   if is_inventory_update_unsaved; then
     step '8.4 Write the inventory with the new addresses' save_inventory_with_new_addresses
   fi
-  step '8.4 Check how many servers can fail without losing quorum' report_cluster
+  step '8.4 Check how many servers can fail without losing quorum' report_cluster_state
   step '8.4 Record in etcd that every host has passed, so that new servers can join even if a database fails verification' \
     save_recovery_status_to_etcd checked
   step '8.3 If a promotion is unfinished, start databases/promote.sh to finish it' resume_unfinished_promotions
@@ -271,7 +271,7 @@ describe_effects() {
 
 # Adds this host to RESTARTS if Patroni needs to reload its list of etcd members. A restart of the Control Plane makes
 # Patroni do that. should_restart_for_patroni decides whether a restart is quicker than waiting.
-select_restart_for_patroni() {
+schedule_restart_if_patroni_needs_it() {
   local policy='rolling'
   if [[ "${policy}" == 'none' ]] || is_one_of "${HOST}" "${RESTARTS[@]}"; then return 0; fi
   if should_restart_for_patroni; then RESTARTS+=("${HOST}"); fi
@@ -280,8 +280,8 @@ select_restart_for_patroni() {
 record_verification_result() {
   local verdict
   verdict=$(format_verification_result)
-  # Log the result before saving it in etcd. After the save, a rerun has nothing to do, so it would not add a missing
-  # log entry.
+  # Log the result first, and then save it in etcd. A rerun does nothing once the result is saved, so in the opposite
+  # order an interruption would lose the log entry.
   record_event verified
   save_recovery_status_to_etcd "${verdict}"
 }
@@ -295,7 +295,7 @@ format_verification_result() {
 }
 
 # Succeeds if an earlier run has verified the cluster, and no restart or file update is left to do.
-has_finished_cluster_steps() {
+is_verified_without_pending_steps() {
   if ((${#RESTARTS[@]} > 0)) || must_write_corrected_stack; then return 1; fi
   if ! has_finished_job "${RUN_DIR}" "${JOB}" || is_inventory_update_unsaved; then return 1; fi
   [[ -z "${INCIDENT}" ]] || is_cluster_verified "${INCIDENT}" # earlier releases saved no status in etcd
@@ -303,7 +303,7 @@ has_finished_cluster_steps() {
 
 # Exits unless a new verification of the databases finds work to do. Work means a result that differs from the saved
 # result, something to restart, or rows to compare.
-exit_if_verified() {
+exit_if_verification_is_current() {
   local verdict
   REPORTS=$(assess_databases)
   if is_dry_run && may_read_rows; then compare_rows_where_needed preview; fi
@@ -313,7 +313,7 @@ exit_if_verified() {
     if is_dry_run; then report_databases "${REPORTS}"; fi
     return
   fi
-  report_cluster
+  report_cluster_state
   report_databases "${REPORTS}"
   require_healthy_databases "${REPORTS}"
   exit_already_done
@@ -363,14 +363,16 @@ require_healthy_hosts() {
   wait_for_healthy_hosts "${registered[@]}"
 }
 
-# Removes the in-progress label, and completes the orchestrator's part of the recovery.
+# Removes this host's in-progress label. On a newly created Swarm, also recreates any missing database services. On
+# systemd, also publishes the time at which the incident began.
 finish_recovery() {
   clear_recovery_in_progress
   # Rarely: phase 1 has created a new Swarm
   if [[ -e plan-recovery/new-swarm ]]; then restore_database_services; fi
 }
 
-report_cluster() {
+# Reports how many servers can fail without losing quorum, and which addresses or files are now outdated.
+report_cluster_state() {
   report_fault_tolerance "${#VOTERS[@]}"
   report_changed_host_addresses
   warn_about_outdated_stack_file
@@ -389,9 +391,10 @@ report_cluster() {
 
 # == changes.sh
 
-# Prints the changes that a step may make, with current addresses and values filled in. An empty argument means all
-# steps. Each row of CHANGES has the form FUNCTION|OPTION|CONDITIONS|CHANGE, where OPTION is a flag that the change
-# needs. For a single step, the conditions are left out, because a dry run shows a step only when they are met.
+# Prints the changes that this script may make, with current addresses and values filled in. Pass a step's command to
+# print only that step's changes, or '' to print all changes with their conditions. A dry run needs no conditions,
+# because it shows only the steps that would run.
+# Each row of CHANGES is FUNCTION|OPTION|CONDITIONS|CHANGE. A row with an OPTION is skipped unless that flag was given.
 show_planned_changes() {
   local step_command="$1"
   local row name flag conditions change
@@ -490,6 +493,7 @@ create_marker_file() {
 
 # == restart.sh
 
+# Prints the ID of the Swarm task that should currently be running for a service.
 get_running_task() {
   local service="$1"
   docker_retry service ps --filter desired-state=running --quiet --no-trunc "${service}" | sed -n 1p
@@ -524,7 +528,7 @@ restart_hosts() {
 require_ready_swarm_node() {
   local host="$1"
   if ! poll_until "${DEADLINE_SWARM}" "the Swarm node of ${host}" \
-    ready probe_service_node "${SERVICE_OF["${host}"]}"; then
+    ready probe_service_node_state "${SERVICE_OF["${host}"]}"; then
     die_timed_out "the Swarm node of ${host} is ${LAST_STATE}" \
       "on ${host}: systemctl restart docker; then run this script again"
   fi
@@ -577,7 +581,7 @@ update_and_unblock_service() {
 # == waiting.sh
 # Waits for something that depends on this host's Control Plane.
 
-# Like wait_for, but a timeout reports the service's own error, if any. Waiting longer does not help a failed service.
+# Waits like wait_for. On a timeout, reports the service's own error if it has one, since a longer wait would not help.
 wait_for_service() {
   local service="$1" limit="$2" subject="$3"
   if ! poll_until "${@:2}"; then
@@ -588,8 +592,8 @@ wait_for_service() {
 
 # == swarm/service.sh
 
-# Exits with the error of a service's latest failed task. Returns if a task is running, or if the tasks cannot be
-# listed. Checks the two newest tasks, because the newest has no error yet during its restart delay.
+# Exits if a service's task has failed, and shows the task's error. Returns if a task is running, or if the tasks cannot
+# be listed. Looks at the two newest tasks, because the newest has no error while it waits out the restart delay.
 require_no_service_error() {
   local service="$1"
   local error
@@ -636,8 +640,9 @@ save_recovery_status_to_etcd() {
 # State in plan-recovery/, on disk or in etcd: promotions
 
 # == promote-script.sh
-# Only the promote script promotes replicas. Other scripts start it through these functions, if it may have work to do.
+# These functions run promote.sh if it may have work to do. No other script promotes a replica.
 
+# Runs the promote script if etcd lists an unfinished promotion. No further instance is promoted.
 resume_unfinished_promotions() {
   local records
   records=$(read_etcd get --prefix --keys-only plan-recovery/promotions/)
@@ -745,6 +750,7 @@ inspect_databases() {
   done
 }
 
+# Checks one database, and prints its report. If the check itself fails, the report says so.
 inspect_database() {
   local context="$1" database="$2"
   local facts='' report
@@ -783,8 +789,8 @@ run_verification_actions() {
   done <<<"${actions}"
 }
 
-# Records Patroni's failovers as checked once all tables have been compared, so that they do not trigger another
-# comparison. Any difference that was found stays in the comparison's saved result.
+# Once all tables have been compared, records Patroni's failovers as checked. The same failover then does not trigger
+# another comparison. Any difference that was found stays in the comparison's saved result.
 record_compared_failovers() {
   local keys key
   keys=$(jq -r 'select(.comparison and all(.findings[]; .status != "unknown")).failovers[]' <<<"${REPORTS}")
@@ -797,8 +803,8 @@ record_compared_failovers() {
 # but the evidence of their health comes from querying Postgres.
 
 # Queries the API and every instance of a database for verification. Prints the results (the "facts") as several JSON
-# objects, which jq_assess_database merges. `context` has the etcd keys and options that all databases share: see
-# inspect_databases.
+# objects, which jq_assess_database merges. The argument `context` has the etcd keys and options that all databases
+# share: see inspect_databases.
 gather_database_facts() {
   local database="$1" context="$2"
   local description selection name saved_metadata facts round answers='' bulk notes='' silent
@@ -893,9 +899,10 @@ diagnose_unresponsive_instances() {
 # == postgres.sh
 # Runs SQL on the Postgres instances of a database.
 
-# Like query_with_timeout, but retries failed connections to the instance RECONNECT_TO until the time RECONNECT_UNTIL.
-# Those variables are set only during a promotion, whose statements are safe to repeat. A network that has just come
-# back can drop connections for several seconds. Without retries, that would leave the promoted node read-only.
+# Like query_with_timeout, but retries a failed connection. RECONNECT_TO names the only instance to retry, and
+# RECONNECT_UNTIL is the deadline. Those variables are set only during a promotion, whose statements are safe to repeat.
+# A network that has just come back can drop connections for several seconds. Without retries, that would leave the
+# promoted node read-only.
 query_with_reconnect() {
   local instance="$3"
   local status connection_failed=2
@@ -1075,7 +1082,8 @@ remove_psql_service() {
   docker_once service rm "${service}" >/dev/null 2>&1 || true
 }
 
-# Removes the helper services for psql that this script is responsible for. A parent script removes its own.
+# Removes this script's helper Swarm services for psql. A service that the calling script started is left to that
+# script.
 remove_own_psql_services() {
   local file
   for file in "${SCRATCH}"/own-client-service.*; do remove_psql_service "${file##*.}" || return; done
@@ -1119,7 +1127,7 @@ save_changed_acceptances() {
   changed=$(jq -c 'select(any(.actions[]; . == "accept"))' <<<"${REPORTS}")
   while IFS= read -r report && [[ -n "${report}" ]]; do
     # Rarely: --accept is given, or an accepted finding is gone
-    save_acceptance "${report}" </dev/null
+    save_accepted_findings "${report}" </dev/null
   done <<<"${changed}"
 }
 
@@ -1134,17 +1142,17 @@ save_changed_acceptances() {
 require_host_and_etcd_credentials() {
   require_expected_host_and_tools
   require_commands 'etcdctl'
-  require_credentials "${DATA_DIR}" "run this script on ${HOST}; on a new machine, run: bash recover.sh"
+  require_own_etcd_credentials "${DATA_DIR}" "run this script on ${HOST}; on a new machine, run: bash recover.sh"
 }
 
 # Exits unless the etcd credentials in the data directory, or in an extracted backup, are this host's own. Exports the
 # credentials for etcdctl.
-require_credentials() {
+require_own_etcd_credentials() {
   local directory="$1" fix="$2"
   local damage
   damage=$(describe_damaged_credentials "${directory}")
   if [[ -n "${damage}" ]]; then
-    require_ca_certificate "${directory}"
+    require_intact_ca_certificate "${directory}"
     die 78 "${damage}" "${fix}"
   elif ! load_credentials "${directory}"; then
     die 78 "${directory}/generated.config.json is missing or has no etcd credentials" "${fix}"
@@ -1155,8 +1163,8 @@ require_credentials() {
   fi
 }
 
-# Prints an error message that names the empty or truncated credential files in a data directory, or nothing. The
-# Control Plane does not fsync these files, so a power cut soon after a join can damage them.
+# Prints an error message if any credential file in a data directory is empty or truncated. The Control Plane does not
+# fsync these files, so a power cut soon after the host has joined can damage them.
 describe_damaged_credentials() {
   local directory="$1"
   local damaged
@@ -1165,8 +1173,8 @@ describe_damaged_credentials() {
   echo "the credentials in ${directory} are empty or incomplete (${damaged}), so the Control Plane cannot start here. A power cut soon after a join can cause this"
 }
 
-# Exits if ca.crt is the only damaged credential file. The fix is simple then, because any other host has the same file.
-require_ca_certificate() {
+# Exits if ca.crt is the only damaged credential file. That case has a simple fix: copy the file from any other host.
+require_intact_ca_certificate() {
   local directory="$1"
   local damaged
   damaged=$(list_damaged_credential_files "${directory}")
@@ -1176,6 +1184,7 @@ require_ca_certificate() {
   fi
 }
 
+# Prints the names of the empty or truncated credential files in a data directory, separated by commas.
 list_damaged_credential_files() {
   local directory="$1"
   local file damaged=''
@@ -1216,7 +1225,7 @@ load_credentials() {
 require_expected_host_and_tools() {
   require_commands jq curl openssl getent ip
   require_base_tools
-  require_service_manager
+  require_orchestrator_installed
   require_host_address
   require_machine_id
 }
@@ -1233,8 +1242,8 @@ require_host_address() {
   require_hairpin_nat
 }
 
-# Exits if /etc/machine-id differs from the inventory's ID for this host. A replacement machine has a different ID, so a
-# machine without credentials is not checked. Once it has joined, the ID saved by record_machine_id is accepted too.
+# Exits if /etc/machine-id differs from the inventory's ID for this host. There are two exceptions, both for replacement
+# machines. A machine without credentials is not checked, and the ID saved by record_machine_id is accepted too.
 require_machine_id() {
   local actual='missing' recorded='none'
   if [[ -z "${MACHINE_ID}" ]] || ! has_generated_config .; then return; fi
@@ -1246,7 +1255,7 @@ require_machine_id() {
   fi
 }
 
-# Prints the given suggestion to remove a host. Prints nothing if the host's original machine is known to be running.
+# Prints the argument `advice`, which suggests removing a host, unless that host's original machine is known to be up.
 print_host_removal_advice() {
   local host="$1" advice="$2"
   if ! is_old_machine_up "${host}"; then printf '%s\n' "${advice}"; fi
@@ -1270,7 +1279,7 @@ is_old_machine_up() {
 # == swarm/service.sh
 
 # Exits if Docker, which runs the Control Plane, is not installed.
-require_service_manager() { require_commands 'docker'; }
+require_orchestrator_installed() { require_commands 'docker'; }
 
 # ==== 2. Addresses ====================================================================================================
 
@@ -1300,15 +1309,15 @@ is_own_address() {
   return 1
 }
 
-# Prints how to declare that an address reaches this machine through NAT.
+# Prints advice for an operator whose machine is behind NAT: add its address to /etc/plan-nat-addresses.
 print_nat_advice() {
   local address="$1"
   echo "If a router translates ${address} to this machine (NAT): echo ${address} | tee -a /etc/plan-nat-addresses"
 }
 
 # Exits unless this machine can connect to its own translated address (hairpin NAT). The scripts reach this host's API
-# and etcd at that address, but not every router allows it. A refused connection is accepted if the API's port is closed
-# on loopback too, because the Control Plane is then simply stopped.
+# and etcd at that address, but not every router supports such connections. A refused connection passes if the API's
+# port is closed on loopback too, because the Control Plane is then simply stopped.
 require_hairpin_nat() {
   local port
   port=$(probe_port "${API_URL}")
@@ -1329,6 +1338,7 @@ has_marker_file() {
   [[ -e "${RUN_DIR}/${name}" ]]
 }
 
+# Tells the operator that this script has nothing left to do, and exits with status 0.
 exit_already_done() {
   if [[ -n "${PLAN_SCRATCH:-}" ]]; then exit 0; fi # the calling phase prints the message
   if is_run_by_recover_sh; then info 'Already done'; else info "Already done. Next: ${NEXT}"; fi
@@ -1336,8 +1346,8 @@ exit_already_done() {
 }
 
 # Succeeds if this bundle may continue the recovery with the given ID. The recovery must have begun on RECOVERY_HOST,
-# with this bundle or with a bundle that differs only in its timeouts. Such bundles have different IDs (PLAN), but share
-# the digest PLAN_FAMILY, which is part of each new recovery ID.
+# with this bundle or with a bundle that differs only in its timeouts. Changing a timeout changes a bundle's ID (PLAN),
+# but not its digest PLAN_FAMILY. So each new recovery ID includes that digest.
 is_recovery_of_this_bundle() {
   local recovery_id="$1"
   [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ ]] \
@@ -1354,7 +1364,7 @@ require_restored_cluster() {
   export ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}"
   if ! is_listening "${RECOVERY_ETCD}"; then die 75 "etcd at ${RECOVERY_ETCD} does not answer" "${finish}"; fi
   if ! { RECOVERY_ID=$(get_recovery_id_from_etcd); } 2>"${SCRATCH}/error"; then
-    require_accepted_login "$(<"${SCRATCH}/error")"
+    require_no_login_or_tls_error "$(<"${SCRATCH}/error")"
     die 75 "etcd at ${RECOVERY_ETCD} does not answer" "run this script again in a minute, or ${finish}"
   fi
   if ! is_recovery_of_this_bundle "${RECOVERY_ID}"; then
@@ -1366,7 +1376,7 @@ require_restored_cluster() {
 }
 
 # Exits with specific advice if an error from etcdctl shows a rejected password or a failed TLS handshake.
-require_accepted_login() {
+require_no_login_or_tls_error() {
   local error="$1"
   if is_login_denied "${error}"; then
     die 78 "the cluster rejects ${HOST}'s password: authentication failed" "${REJOIN_ADVICE}"
@@ -1396,7 +1406,7 @@ require_matching_recovery_number() {
 etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
 
 # Runs etcdctl with a timeout in seconds. On failure, saves etcdctl's arguments and the calling line numbers in a file.
-# report_failed_read uses that file to name the failed request.
+# exit_after_failed_query uses that file to name the failed request.
 etcdctl_within() {
   local seconds="$1"
   local limit status=0
@@ -1420,7 +1430,7 @@ add_time_for_name_lookup() {
 # Prints `healthy` if etcd can serve a linearizable read on all the given servers, and otherwise the first problem.
 probe_etcd_health() { query_each_in_parallel "$*" probe_member_health | print_first_unhealthy_status; }
 
-# Prints `healthy`, or the problem of a server's etcd. This is like `etcdctl endpoint health`, but needs no login.
+# Prints `healthy`, or what is wrong with a server's etcd. This is like `etcdctl endpoint health`, but needs no login.
 probe_member_health() {
   local host="$1"
   local client_url health='' reason
@@ -1458,8 +1468,8 @@ report_fault_tolerance() {
   advise "${state}"
   record_event voters text="${state}"
   add_to_summary "Cluster: ${state}"
-  # Under recover.sh, only the final verification warns about two voting members. Before then, two are normal, because
-  # recover.sh adds the servers one at a time.
+  # recover.sh adds the servers one at a time, so having two voting members is normal for a while. Under recover.sh,
+  # the warning therefore waits until the final verification.
   if ((count == 2)) && { ! is_run_by_recover_sh || [[ "${JOB}" == 'verify' ]]; }; then
     warn 'with two voting members, stopping either loses quorum. Add a third as soon as you can'
   fi
@@ -1515,7 +1525,7 @@ api_query() {
   local body result status=0
   body=$(api_get "${path}") || return
   result=$(jq "${jq_arguments[@]}" <<<"${body}" 2>&1) || status=$?
-  if ! has_expected_outcome '^[25] .*(jq: error \(at|parse error)|^1 .*(null|false)$|^4 $' "${status}" "${result}"; then
+  if ! has_valid_answer '^[25] .*(jq: error \(at|parse error)|^1 .*(null|false)$|^4 $' "${status}" "${result}"; then
     if ((status > 128)); then return "${status}"; fi
     printf '%s\n' "${result}" >&2
     return 1
@@ -1578,9 +1588,9 @@ wait_for_healthy_hosts() {
   fi
 }
 
-# Prints `healthy` if all the given hosts are healthy, and otherwise the first problem. The API lists a dead host as
-# healthy for another 30 s. So each host must also have sent a heartbeat since the given Unix time, or answer on its own
-# API.
+# Prints `healthy` if all the given hosts are healthy, and otherwise the first problem. The API's word is not enough,
+# because it lists a dead host as healthy for another 30 s. So each host must also answer on its own API, or have sent a
+# heartbeat after the Unix time in the first argument.
 probe_health_of_hosts() {
   local since="$1"
   local statuses
@@ -1588,7 +1598,7 @@ probe_health_of_hosts() {
   query_each_in_parallel "${*:2}" probe_host_health "${since}" "${statuses}" | print_first_unhealthy_status
 }
 
-# Prints `healthy`, or the problem of one host (see probe_health_of_hosts).
+# Prints `healthy` if the API lists a host as healthy and the host shows signs of life. Otherwise prints the problem.
 probe_host_health() {
   local since="$1" statuses="$2" host="$3"
   local entry state updated_at reported api_state
@@ -1610,14 +1620,14 @@ print_first_unhealthy_status() { awk '$0 != "healthy" && first == "" { first = $
 # ==== 2. Addresses ====================================================================================================
 
 # == new-addresses.sh
-# A host has "moved" if its IP address differs from the inventory's. Each script begins by writing the new address into
-# its variables, so that other functions need not handle moves.
+# A host has "moved" if its IP address differs from the inventory's. Each script first writes the new addresses into its
+# variables, so that other functions need not handle moves.
 #
 # A script learns of moves from --address and --moved, from the API's list of hosts, and from plan-recovery/addresses.
-# Each script saves the moves that it knows of in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
+# Each script saves the known moves in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
 
-# Updates the address variables of hosts whose IP address has changed. The changes saved in plan-recovery/addresses
-# apply first, then --moved and --address. The arguments are the data directories in which to look for that file.
+# Updates the address variables of hosts whose IP address has changed. Reads the file plan-recovery/addresses, and then
+# the options --moved and --address, which override it. The arguments are the data directories that may have that file.
 load_new_addresses() {
   local directory host former address move
   local moves="${OPTIONS[--moved]:-}"
@@ -1625,7 +1635,7 @@ load_new_addresses() {
   for directory in "$@"; do
     if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
     while read -r host former address; do
-      # Skip a saved change if the inventory no longer has the former address: this bundle was compiled after the move.
+      # Skip a saved move if the inventory lacks the former address, because the bundle was then compiled after it.
       if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then set_host_address "${host}" "${address}"; fi
     done <"${directory}/plan-recovery/addresses"
     break
@@ -1694,9 +1704,9 @@ detect_new_server_addresses() {
   done <<<"${host_states}"
 }
 
-# Detects client hosts whose IP address has changed, from the API's list of hosts. A different address in that list is
-# not enough, because a host may never have reported the inventory's address. So the host's API must also be unreachable
-# at the known address, and listening at the reported one.
+# Detects client hosts whose IP address has changed, from the API's list of hosts. A host may always have reported a
+# different address than the inventory's. So it counts as moved only if its API is unreachable at the known address, and
+# is listening at the reported address.
 detect_new_client_addresses() {
   local host_states="$1"
   local host addresses known url
@@ -1735,8 +1745,8 @@ has_moved() {
   [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
 }
 
-# Succeeds if this host's certificates and configuration may contain an old IP address: the host has moved, or --address
-# was given. --address counts even if it matches the inventory, which may be newer than those files.
+# Succeeds if this host has moved, or --address was given. Its certificates and configuration may then have an old IP
+# address. --address counts even if it matches the inventory, because the inventory may be newer than those files.
 has_own_address_changed() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
 
 # Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host whose IP address differs from the one in the inventory.
@@ -1783,7 +1793,7 @@ load_voters() {
 
 # Exits unless every voting member is healthy.
 require_healthy_voters() {
-  if ! poll_until "${DEADLINE_API}" 'every voting member' healthy probe_etcd_health "${VOTERS[@]}"; then
+  if ! poll_until "${DEADLINE_API}" 'every voting member to be healthy' healthy probe_etcd_health "${VOTERS[@]}"; then
     die_timed_out "${LAST_STATE}" \
       'if that host is down, start it, or see one-server-down.md. If it is up, run triage.sh there. Then run this script again'
   fi
@@ -1791,15 +1801,15 @@ require_healthy_voters() {
 
 # == members.sh
 
-# Calls one of etcd's HTTP endpoints. They work without quorum, because they need only a client certificate. etcdctl
-# would need a login, which etcd cannot accept without quorum.
+# Calls one of etcd's HTTP endpoints. These work without quorum, because they need only a client certificate. etcdctl
+# does not, because it must log in, and a login needs quorum.
 etcd_http_request() {
   local seconds="$1"
   http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
 }
 
 # Asks the etcd member at a client URL whether it has a leader. Prints yes, no, or silent if there is no usable answer.
-probe_leader() {
+probe_etcd_has_leader() {
   local client_url="$1"
   local health
   health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") \
@@ -1827,9 +1837,9 @@ get_revision_from_metrics() {
     | awk '$1 == "etcd_debugging_mvcc_current_revision" { printf "%.0f\n", $2; found = 1 } END { exit !found }'
 }
 
-# Prints an etcd member's revision, read from its peer port. This works even if the client port does not answer yet: a
-# member serves clients only after it has first had a leader.
-get_revision_from_peer() {
+# Prints an etcd member's revision, read from its peer port. This works even if the member has had no leader since it
+# started. Its client port does not answer in that state.
+get_revision_from_peer_port() {
   local peer_url="$1"
   etcd_http_request "${DEADLINE_ETCD}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
     | jq -ne 'input.header.revision | numbers' 2>/dev/null
@@ -1865,14 +1875,14 @@ probe_server() {
 probe_server_at_urls() {
   local api_url="$1" client_url="$2" peer_url="$3"
   local has_leader api_state='silent' voters revision
-  has_leader=$(probe_leader "${client_url}") || return
+  has_leader=$(probe_etcd_has_leader "${client_url}") || return
   if [[ "${has_leader}" == 'silent' ]]; then api_state=$(probe_api "${api_url}" 2) || return; fi
 
   if [[ "${has_leader}" == 'yes' || "${api_state}" == 'serving' ]]; then
     echo serving
   elif voters=$(get_known_voters "${peer_url}"); then
     if [[ "${has_leader}" == 'silent' ]] || ! revision=$(get_revision_from_metrics "${client_url}"); then
-      revision=$(retry_once get_revision_from_peer "${peer_url}") || revision='unknown'
+      revision=$(retry_once get_revision_from_peer_port "${peer_url}") || revision='unknown'
     fi
     echo "running ${revision} ${voters} ${has_leader}"
   else
@@ -1903,6 +1913,7 @@ require_valid_repair_options() {
   done
 }
 
+# Succeeds unless --skip-rows was given.
 may_read_rows() { [[ -z "${OPTIONS['--skip-rows']:-}" ]]; }
 
 # Runs the repair script for a database with this script's options, and returns its exit status.
@@ -2000,7 +2011,7 @@ get_database_tasks() {
   api_query "/v1/databases/${database}/tasks" -c '.tasks // [] | sort_by(.task_id)'
 }
 
-# Prints the instances that an operator stopped through the API.
+# Prints the instances that an operator has stopped through the API, and not started again.
 list_stopped_instances() {
   local database="$1"
   get_database_tasks "${database}" | jq_list_stopped_instances -nr
@@ -2012,7 +2023,7 @@ list_stopped_instances() {
 
 # == old-cluster.sh
 # The old cluster can run without this host: behind a network partition, or when its servers boot again. Patroni may
-# then promote a replica there, which this host's etcd data knows nothing about.
+# then promote a replica there, and this host's etcd data would not show that promotion.
 
 # Detects split brain, by probing the servers outside the restored cluster. The arguments are the restored cluster's
 # voting members and a connection timeout. Prints `HOST serving` for a server that has a leader, and so runs the old
@@ -2046,16 +2057,19 @@ select_servers_in_state() {
 # `HOST unknown` if it may have one.
 jq_find_old_cluster() {
   jq '
-    # The rule that decides whether quorum is lost, for phases 1 to 4 and triage.sh. Tests make watch.sh agree.
+    # The rule that decides whether quorum is lost, for phases 1 to 4 and triage.sh.
+    # watch.sh has its own version of the rule, and tests check that the two agree.
     # The input lists every server as {id, state, voters}. `state` is a result of probe_server, or `startable` for a
     # stopped member with intact data. `voters` is the list of voting members that the server reports, or null.
 
     def quorum_size: length / 2 | floor + 1;
+    # Returns the IDs of the servers that are in any of the given states.
     def ids_in(states): map(select(.state | IN(states)).id);
 
     # Returns each server'\''s list of voting members, because the servers can disagree. If no server reports a list,
     # returns the inventory'\''s servers as the only list.
     def reported_voter_lists: [.[].voters | values] as $lists | if $lists == [] then [map(.id)] else $lists end;
+    # Returns the voting members that are not in the inventory.
     def list_unknown_voters: (reported_voter_lists | add | unique) - map(.id) - ["(unstarted)"];
 
     # Counts the voting members that can run. Servers may report different member lists, and quorum is lost only
@@ -2087,8 +2101,8 @@ jq_find_old_cluster() {
 
     # Lists the servers outside $cluster that have their own leader (`serving`), or may have one (`unknown`). A
     # server is outside if its cluster ID differs, or if $cluster.members lacks its name. The ID alone is not
-    # enough, because etcd keeps it on --force-new-cluster. A server that answers only on its peer port may be
-    # just slow. So it counts as `unknown` if most of its voting members are up.
+    # enough, because etcd keeps it on --force-new-cluster. A server that answers only on its peer port may have a
+    # leader and just be slow. So it counts as `unknown` if a majority of its voting members is up.
     def find_other_cluster($cluster):
       map(select((.clusterId and $cluster.clusterId and .clusterId != $cluster.clusterId)
         or ($cluster.members and (.id | IN($cluster.members[]) | not))))
@@ -2106,8 +2120,8 @@ jq_find_old_cluster() {
 # == former-addresses.sh
 # Finds etcd members and certificates that still use a host's old IP address after that address has changed.
 
-# Exits unless etcd has stopped at the former address of every server that has moved. The old machine could still be
-# running in the old cluster. The other checks would miss it, because they probe only the new address.
+# Exits unless etcd has stopped at the former address of every server that has moved. The machine at that address could
+# still be running the old cluster. The other checks would miss that machine, because they probe only the new address.
 require_no_etcd_at_old_addresses() {
   local seconds="${1:-1.3}" # allows for one lost packet
   local host former url listening fix
@@ -2135,7 +2149,7 @@ require_no_etcd_at_old_addresses() {
 # == swarm/placement.sh
 
 # Prints the state of the Swarm node that a service runs on, such as ready or down.
-probe_service_node() {
+probe_service_node_state() {
   local service="$1"
   local node task
   node=$(docker_once service inspect "${service}" | jq -r '[.[0].Spec.TaskTemplate.Placement.Constraints[]?
@@ -2144,29 +2158,29 @@ probe_service_node() {
     task=$(docker_once service ps -q "${service}" | sed -n 1p) || return
     node=$(docker_once inspect "${task}" | jq -r '.[0].NodeID // empty') || return
   fi
-  probe_node "${node}"
+  probe_swarm_node_state "${node}"
 } 2>/dev/null
 
 # Prints the state of a Swarm node, such as ready or down.
-probe_node() {
+probe_swarm_node_state() {
   local node="$1"
   docker_once node inspect --format '{{.Status.State}}' "${node:-none}" | grep .
 } 2>/dev/null
 
-# Prints evidence that a host's original machine is up: a phrase saying that its Swarm node is ready. Fails if the node
-# is not ready.
+# Prints a phrase for an error message if a host's old Swarm node is ready, which shows that its original machine is up.
+# Fails if the node is not ready.
 describe_if_swarm_node_ready() {
   local host="$1"
   local state
-  state=$(probe_service_node "${SERVICE_OF["${host}"]:-none}") || return # needs a Swarm manager with quorum
+  state=$(probe_service_node_state "${SERVICE_OF["${host}"]:-none}") || return # needs a Swarm manager with quorum
   [[ "${state}" == 'ready' ]] && echo 'its old node is ready in the Swarm'
 }
 
 # == swarm/docker.sh
 
 # Runs a Docker command, and retries it on failure, because a Swarm is unreliable for a minute after it loses managers.
-# A command that has taken effect despite its error is not repeated. Permanent errors end the script. They are
-# recognized by their text, because Docker has no separate exit status for them.
+# A command is not repeated if it has taken effect despite its error. A permanent error, such as "not found", ends the
+# script. Such errors are recognized by their text, because Docker has no separate exit status for them.
 docker_retry() {
   local error_file="${SCRATCH}/docker-error.${BASHPID}" limit="${DEADLINE_SWARM}"
   local output error deadline now spec_before LAST_STATE reported=''
@@ -2219,7 +2233,7 @@ probe_swarm_leader() {
   local leaderless='does not have a leader|no elected cluster leader|deadline ?exceeded|code = (unavailable|canceled)'
   local no_manager='not a swarm manager|swarm is encrypted|certificates have expired'
   error=$(docker_once node ls --quiet 2>&1 >/dev/null) || status=$?
-  if ! has_expected_outcome "^124 |^1 .*(${leaderless}|${no_manager})" "${status}" "${error}"; then
+  if ! has_valid_answer "^124 |^1 .*(${leaderless}|${no_manager})" "${status}" "${error}"; then
     printf '%s\n' "${error}" >&2
     return "${status}"
   fi
@@ -2306,11 +2320,11 @@ probe_overlay_networking() {
 # ==== 5. State ========================================================================================================
 
 # == progress.sh
-# Works out how far a recovery has come on this host, from the marker files in its directory. Several files can each
-# prove that a stage was reached, so deleting one by accident does not repeat the stage. The file names of earlier
-# releases are recognized too.
+# Works out how far a recovery has come on this host, from the marker files in the recovery's directory. Any one of
+# several files proves that a stage was reached. So a stage is not repeated if someone deletes a file by accident. The
+# file names of earlier releases are recognized too.
 
-# Succeeds if any of the given jobs (kinds of script, such as `verify`) has finished in a recovery's directory.
+# Succeeds if a recovery's directory shows that any of the given jobs has finished. A job is a script, such as `verify`.
 has_finished_job() {
   local directory="$1" job
   for job in "${@:2}"; do
@@ -2376,9 +2390,9 @@ get_recovery_stage() {
   fi
 }
 
-# Succeeds if phase 4 has allowed the Control Plane to start on this host, by creating the start guard's directory,
-# joined/RECOVERY_ID. Rejoining hosts create that directory too. So this also requires the file `source`, which only the
-# recovery host has.
+# Succeeds if phase 4 has allowed the Control Plane to start on this host. Phase 4 does so by creating the directory
+# joined/RECOVERY_ID for the start guard. Hosts that rejoin create that directory too. So this function also looks for
+# the marker file `source`, which only the recovery host has.
 has_allowed_restored_etcd_start() {
   local directory="$1"
   [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
@@ -2404,7 +2418,7 @@ has_started_restored_cluster() { has_recovery_stage started finished; }
 
 # == restart.sh
 
-# Sets RESTARTS to the hosts whose Control Plane still needs a restart, with this host last. It selects:
+# Sets RESTARTS to the hosts whose Control Plane still needs a restart, this host last. The restart policy decides:
 #   - Under every policy, each server that still has its start guard. Swarm cannot remove that mount without a restart.
 #   - Under all-at-once, every host that has not been restarted yet.
 #   - Under rolling, also this host, but only if a server of the old cluster has rejoined.
@@ -2447,7 +2461,7 @@ get_saved_restart_delay() {
 }
 
 # Prints each given host that has a Swarm service. A removed host may have none, because its service can be deleted.
-get_deployed_hosts() {
+get_hosts_with_swarm_service() {
   local existing host
   existing=$(get_service_names)
   for host in "$@"; do
@@ -2458,12 +2472,13 @@ get_deployed_hosts() {
 # == swarm/repetition.sh
 # Decides whether to retry a Docker command after a timeout, when the command may have taken effect anyway. Most
 # commands are safe to repeat. The exceptions are:
-# - service update: a second --force restarts the service again, and a second --constraint-add adds a duplicate. After a
-#   second --mount-add, Swarm never schedules the task that is waiting for a lost server.
-# - swarm leave, node update --label-rm, service create and service rm, which fail the second time.
+# - service update --force, which would restart the service again
+# - service update --constraint-add, which would add a duplicate
+# - service update --mount-add, after which a lost server's service would never start when the server returns
+# - swarm leave, node update --label-rm, service create and service rm, which fail the second time
 
-# Prints a service's spec before an update that must not run twice. After a timeout, a changed spec shows that the
-# update has taken effect. For any other Docker command, prints nothing.
+# Prints a service's current spec if the arguments are a "docker service update" that must not run twice. Otherwise
+# prints nothing. If the update times out, the caller compares the specs to learn whether it has taken effect.
 get_spec_before_update() {
   local unrepeatable='^service update (.* )?--(force|constraint-add|mount-add) '
   if [[ "$*" =~ ${unrepeatable} ]]; then
@@ -2516,7 +2531,7 @@ probe_service_existence() {
 get_service_node_constraints() {
   local deployed host
   local -a stack_services=()
-  deployed=$(get_deployed_hosts "${HOSTS[@]}")
+  deployed=$(get_hosts_with_swarm_service "${HOSTS[@]}")
   if [[ -z "${deployed}" ]]; then return 0; fi
   for host in ${deployed}; do stack_services+=("${SERVICE_OF["${host}"]}"); done
   docker_retry service inspect "${stack_services[@]}" | jq -r --arg prefix "${STACK}_" '.[].Spec
@@ -2549,7 +2564,7 @@ get_corrected_stack() {
 # Sets PINS to each service's current Swarm node. If the stack file is outdated, sets CORRECTED_STACK to a corrected
 # text. An outdated file pins services to replaced Swarm nodes, so deploying it would stop those servers and risk
 # quorum.
-assess_stack_file() {
+compute_stack_file_corrections() {
   PINS=$(get_service_node_constraints)
   CORRECTED_STACK=''
   if [[ ! -s "${STACK_PATH}" ]]; then return; fi
@@ -2587,8 +2602,8 @@ warn_about_outdated_stack_file() {
 }
 
 # Prints a deploy command with "--resolve-image never", so that each service keeps its current image. A plain deploy
-# looks up each image in the registry again. That removes the image's digest if no registry answers, and changes the
-# digest with a substitute registry. The hosts have no image of the resulting name, so their Control Planes would stop.
+# asks the registry for each image's digest again. Without a registry the digest is dropped, and a substitute registry
+# gives a different digest. Either way, the service would name an image that its host lacks, and would stop.
 report_deploy_command() {
   local file="$1"
   local command place="on ${HOST}"
@@ -2608,7 +2623,7 @@ report_image_changes() {
   local file="$1"
   local stack deployed host images running previous next
   stack=$(read_stack_file "${file}")
-  deployed=$(get_deployed_hosts "${HOSTS[@]}")
+  deployed=$(get_hosts_with_swarm_service "${HOSTS[@]}")
   for host in ${deployed}; do
     next=$(get_stack_image "${stack}" "${SERVICE_OF["${host}"]}")
     if [[ -z "${next}" || "${next}" == *'$'* ]]; then continue; fi # the image depends on a shell variable
@@ -2617,7 +2632,7 @@ report_image_changes() {
     read -r running previous <<<"${images}"
     if is_one_of "${next}" "${running}" "${previous}"; then
       continue
-    elif is_one_of "${running%@*}" "${next}" "${next}:latest" && has_tag "${running}"; then
+    elif is_one_of "${running%@*}" "${next}" "${next}:latest" && has_image_tag "${running}"; then
       remind "before the next deploy, give the image on ${host} the name that the stack file uses. Run there: docker tag ${running} ${next}"
     else
       remind "before the next deploy, check the image of ${host}: it runs ${running}, but ${file} has ${next}. Correct the file, or pull or load that image there"
@@ -2629,6 +2644,7 @@ report_image_changes() {
 
 # == etcd-members.sh
 
+# Succeeds if record_voting_members has saved exactly these voting members of etcd.
 are_voters_recorded() {
   local voters="$1"
   has_marker_file voters && has_same_items "$(<"${RUN_DIR}/voters")" "${voters}"
@@ -2650,11 +2666,12 @@ get_seconds_until_members_are_known() {
   echo "$((age < lifetime ? lifetime - age : 0))"
 }
 
-# Succeeds if a running Patroni may have cached too few etcd members to survive the next failure. That can happen only
-# after a restore, and matters only with three or more members.
-# Three or four members survive one failure, so Patroni needs to know two. A restart of the recovery host's Control
-# Plane ensures that: Patroni either refreshes its list, or was already connected to a second member. With five or more
-# members, every member must have restarted.
+# Succeeds if a running Patroni may know too few etcd members to survive the next failure. After a restore, Patroni
+# knows only the recovery host, which is a risk once etcd has three or more members.
+# Restarting a server's Control Plane also restarts its etcd. Any Patroni connected to that etcd then fetches the
+# current members. So the risk ends after these restarts:
+# - With three or four members, the recovery host. A Patroni connected elsewhere knows two members, which is enough.
+# - With five or more members, every server, because etcd can then survive two failures.
 may_patroni_lack_members() {
   local voters="$1"
   local host
@@ -2670,8 +2687,8 @@ may_patroni_lack_members() {
   return 1
 }
 
-# Succeeds if this host's Control Plane should be restarted to make Patroni refresh its cached list of etcd members. A
-# restart and the checks after it take about a minute, so if the list expires sooner, it is faster to wait.
+# Succeeds if this host's Control Plane should be restarted, which makes Patroni refresh its cached list of etcd
+# members. A restart and its checks take about a minute. If the cached list expires sooner, waiting is faster.
 should_restart_for_patroni() {
   local voters remaining
   if ((${#VOTERS[@]} > 4)) || ! has_voter_at_former_address; then return 1; fi
@@ -2703,10 +2720,10 @@ read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
 
 die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
 
-# Prints these scripts' own etcd keys, Patroni's keys and the Control Plane's instances as one JSON object, or exits.
-# All are read at the same etcd revision. Any arguments are further key prefixes to read. See jq_decode_records.
-# The first attempt uses KEY_ROOT, the prefix of the Control Plane's keys, or else no prefix, which is the usual case.
-# Looking the prefix up takes another etcd login, so that is done only if the first attempt fails.
+# Prints one JSON object with this bundle's etcd keys, Patroni's keys and the Control Plane's instances, or exits. All
+# are read at the same etcd revision. Any arguments are further key prefixes to read. See jq_decode_records. Looking up
+# the Control Plane's key prefix takes another etcd login. So the first attempt assumes KEY_ROOT, which is usually
+# empty, and the prefix is looked up only if that attempt fails.
 # shellcheck disable=SC2120  # most callers need no further prefix
 read_etcd_database_state() {
   local records root
@@ -2731,8 +2748,8 @@ read_etcd_state_under_key_root() {
   done | jq_decode_records -nce --arg root "${root}" /dev/fd/4 - 4<<<"${response}"
 }
 
-# Prints the value of a key, or nothing. Fails if etcd does not answer.
-get_record() {
+# Prints the value of an etcd key, or nothing if the key is missing. Fails if etcd does not answer.
+get_etcd_value() {
   local key="$1"
   etcdctl_timed get --print-value-only "${key}"
 }
@@ -2768,7 +2785,8 @@ jq_decode_records() {
 
 get_recovery_status_from_etcd() { etcdctl_timed get --print-value-only plan-recovery/incident; }
 
-# Succeeds if no host has been restored, removed or added since the last verification.
+# Succeeds if the cluster has been verified, and no restore or change of hosts has happened since. The argument is the
+# value of the etcd key plan-recovery/incident.
 is_cluster_verified() {
   local record="$1"
   has_same_items "${record%% repair:*}" "verified ${REGISTERED_HOSTS//$'\n'/ }"
@@ -2817,6 +2835,7 @@ get_seconds_until_leases_expire() {
   echo "$((ttl > 0 && age < ttl + margin ? ttl + margin - age : 0))"
 }
 
+# Sleeps until the deadline, by which any disconnected Patroni will have lost its member key in etcd.
 wait_for_patroni_leases_to_expire() {
   local deadline="$1"
   local remaining
@@ -2826,15 +2845,16 @@ wait_for_patroni_leases_to_expire() {
   sleep "${remaining}"
 }
 
+# Prints Patroni's members and leaders, from the etcd keys in the argument `records`.
 list_patroni_members() {
   local records="$1"
   jq -c '.patroni | [keys[] | select(contains("/members/"))] + [to_entries[] | select(.key | endswith("/leader")).value]' \
     <<<"${records}"
 }
 
-# Prints the verification reports that can be reused from an early check of the databases. That check runs during the
-# wait for stale Patroni leases to expire, to save time. No report is reused if a Patroni member or leader has changed
-# since. Nor is a report that is BROKEN, or that is waiting for something to catch up.
+# To save time, the databases are checked early, while the script waits for stale Patroni leases to expire. This
+# function prints the early reports that are still valid. A report is dropped if its database was BROKEN or still
+# catching up. All reports are dropped if a Patroni member or leader has changed since.
 filter_still_valid_reports() {
   local reports="$1" members_before="$2" records="$3"
   local members
@@ -2986,14 +3006,14 @@ get_connection_string() {
 jq_list_questions() {
   jq '
     # Merges the query results of each instance into the facts that verification has gathered about a database.
-    # Verification may make several attempts. The field `first` keeps each primary'\''s sync event, latest commits and
-    # WAL segment from the first attempt. Later attempts check whether those have been replicated or archived. With a
-    # new target in each attempt, a busy database might never be seen to catch up.
-    def read_answers: reduce (inputs | to_entries[]) as {$key, $value} (input; .instances[$key] += $value)
+    # Verification may make several attempts to see that replication and archiving have caught up. A busy database
+    # might never catch up with a moving target. So the field `first` keeps the targets of the first attempt: each
+    # primary'\''s sync event, latest commits and WAL segment.
+    def merge_query_results: reduce (inputs | to_entries[]) as {$key, $value} (input; .instances[$key] += $value)
       | (.instances[] | select(.state.is_primary)) |=
         (.first.sync_event //= .sync_event | .first.commits //= .state.commits | .first.segment //= .segment);
 
-    read_answers | . as $db | (.nodes | length > 1) as $has_peers | .instances[] | . as {$id, $node}
+    merge_query_results | . as $db | (.nodes | length > 1) as $has_peers | .instances[] | . as {$id, $node}
     | [$db.instances[] | select(.node == $node and .state.is_primary == false)] as $replicas
     | if $round == "states" then "\($id) \("state", "readiness", (select($has_peers) | "spock", "progress"))"
       elif .state.is_primary | not then empty
@@ -3152,8 +3172,8 @@ IFS= read -rd '' SQL_REPLICATION_METADATA <<'SQL' || true
           'columns', CASE WHEN set_att_list[1] = set_att_list[2] THEN NULL ELSE set_att_list END, -- see set-column-lists.sql
           'filter', pg_get_expr(set_row_filter, set_reloid)) ORDER BY set_name) AS sets
         FROM spock.replication_set_table JOIN spock.replication_set USING (set_id)
-        -- Switch to the user's search path, so that row filters are printed as in earlier backups and can be
-        -- compared. The switch is safe, because it takes effect only after this query has been parsed.
+        -- Switch to the user's search path, so that row filters are printed as earlier backups saved them, and can
+        -- be compared. The switch is safe, because it takes effect only after this query has been parsed.
         WHERE (SELECT set_config(name, reset_val, true) FROM pg_settings WHERE name = 'search_path') IS NOT NULL
         GROUP BY 1),
       consumers AS (
@@ -3295,10 +3315,10 @@ SQL
 
 # == has-commits.sql
 
-# Returns whether this instance has all of the given commits, {XID: TIME}, from another instance of the same node.
-# Commits are matched by their timestamps. Some of Spock's own commits lose their timestamp in WAL replay, so for those
-# it is enough that the transaction is committed. pg_xact_status needs a 64-bit transaction id, so each given 32-bit id
-# is extended by counting back from this instance's next id.
+# Returns whether this instance has all of the given commits, {XID: TIME}, from another instance of the same
+# node. Commits are matched by their timestamps. WAL replay loses the timestamp of some of Spock's own commits.
+# Those match if their transaction id is committed. pg_xact_status needs a 64-bit transaction id, so each given
+# 32-bit id is extended by counting back from this instance's next id.
 sql_has_commits() {
   substitute_sql_parameters "$@" <<'SQL'
     SELECT to_jsonb(bool_and(CASE
@@ -3349,7 +3369,7 @@ get_incident_age() {
 }
 
 # Prints when the incident began, in epoch seconds. This is normally the start of the current recovery. If other
-# recoveries were attempted in the 24 hours before, it is the start of the first attempt.
+# recoveries were attempted in the 24 hours before, the earliest attempt counts.
 get_incident_start() {
   local current first file began
   if has_marker_file id; then
@@ -3366,6 +3386,7 @@ get_incident_start() {
   echo "${first}"
 }
 
+# Prints the incident's start time as the recovery host saved it in etcd, or nothing if it is not there yet.
 get_published_incident_start() {
   read_etcd get --print-value-only plan-recovery/began | awk -v id="${RECOVERY_ID}" '$1 == id { print $2 }'
 }
@@ -3580,10 +3601,10 @@ probe_service_task() {
 
 # == configure-session.sql
 
-# Runs at the start of every Postgres session of these scripts, and overrides database settings that could interfere.
-# For example, a custom search path could make the superuser call a user's function instead of a built-in one.
-# Commits in this session do not wait for a synchronous standby, because that standby may be lost. Applications still
-# wait for the standby, and so do the repairs of their rows.
+# Runs at the start of every Postgres session of these scripts, and overrides database settings that could
+# interfere. For example, a custom search path could make the superuser call a user's function instead of a
+# built-in one. Commits in this session do not wait for a synchronous standby, because that standby may be
+# lost. Application commits and row repairs still wait for the standby.
 IFS= read -rd '' SQL_CONFIGURE_SESSION <<'SQL' || true
     SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
     SET ROLE NONE;
@@ -3609,14 +3630,14 @@ SQL
 jq_merge_answers() {
   jq '
     # Merges the query results of each instance into the facts that verification has gathered about a database.
-    # Verification may make several attempts. The field `first` keeps each primary'\''s sync event, latest commits and
-    # WAL segment from the first attempt. Later attempts check whether those have been replicated or archived. With a
-    # new target in each attempt, a busy database might never be seen to catch up.
-    def read_answers: reduce (inputs | to_entries[]) as {$key, $value} (input; .instances[$key] += $value)
+    # Verification may make several attempts to see that replication and archiving have caught up. A busy database
+    # might never catch up with a moving target. So the field `first` keeps the targets of the first attempt: each
+    # primary'\''s sync event, latest commits and WAL segment.
+    def merge_query_results: reduce (inputs | to_entries[]) as {$key, $value} (input; .instances[$key] += $value)
       | (.instances[] | select(.state.is_primary)) |=
         (.first.sync_event //= .sync_event | .first.commits //= .state.commits | .first.segment //= .segment);
 
-    input as $saved_metadata | read_answers | [.instances[] | select(.state.is_primary)] as $primaries
+    input as $saved_metadata | merge_query_results | [.instances[] | select(.state.is_primary)] as $primaries
     | (.instances[] |= (.has_schema = (.schema != null) | del(.schema)
         | if .spock then .spock |= {subscriptions, slots, idle_slots, syncing} else . end)),
       {saved_metadata: ($saved_metadata // {}), metadata: INDEX($primaries[].spock | values; .node),
@@ -3662,17 +3683,18 @@ jq_find_metadata_drift() {
       if any(nodes as $node | .metadata[$node].system == .saved_metadata[$node].system; .) then .
       else .saved_metadata = {} end;
 
-    # True if $node has been rebuilt, and so has only the Control Plane'\''s default replication sets and sequences. A
-    # node counts as rebuilt if its system identifier has changed since the last backup. A node that no backup has
-    # recorded counts as rebuilt if it was copied from another node. All other nodes are the `original_nodes`.
+    # True if $node has been rebuilt. Such a node has only the Control Plane'\''s default replication sets and
+    # sequences. A node counts as rebuilt if its system identifier has changed since the last backup. A node that no
+    # backup has recorded counts as rebuilt if it was copied from another node. All other nodes are the
+    # `original_nodes`.
     def is_rebuilt($node): .metadata[$node] as $now | .saved_metadata[$node] as $before
       | $node == .rebuilt or if $before then $before.system != $now.system else $now.source != null end;
     def original_nodes: nodes as $node | select(is_rebuilt($node) | not) | $node;
     def rebuilt_nodes: nodes as $node | select(is_rebuilt($node)) | $node;
 
-    # Returns a value from the metadata that the last backup saved for the rebuilt $node. The argument `part` is the
-    # filter that selects the value. Returns nothing if that value has since changed on a surviving node: somebody has
-    # then changed it on purpose, so the backup is out of date.
+    # Returns a value from the metadata that the last backup saved for the rebuilt $node. The argument `part` is a
+    # jq filter that selects the value. Returns nothing if the value has since changed on a surviving node. Such a
+    # change was deliberate, so the backup is out of date.
     def saved_value($node; part):
       select(all(original_nodes as $other | (.saved_metadata[$other] | part) as $before
         | $before == null or $before == (.metadata[$other] | part); .))
@@ -3685,12 +3707,14 @@ jq_find_metadata_drift() {
     # True if a sequence is behind its earlier state $before. This also works for a sequence that counts down.
     def is_behind($before): ((.next | tonumber) - ($before.next | tonumber)) * (.increment | tonumber) < 0;
 
+    # Returns the state that the sequence $name should have on the rebuilt $node.
     def expected_sequence($node; $name):
       [saved_value($node; .sequences[$name].definition), .metadata[$node].sequences[$name].definition][0] as $definition
       | .saved_metadata[$node].sequences[$name] | values | .definition = $definition;
 
     def literal: if . == null then "NULL" else "\u0027\(gsub("\u0027"; "\u0027\u0027"))\u0027" end;
-    def locally: "SET spock.enable_ddl_replication = off; \(.)";
+    # Wraps a SQL statement so that Spock does not replicate it to the other nodes.
+    def unreplicated: "SET spock.enable_ddl_replication = off; \(.)";
 
     # Returns the replication sets that contain $table on a node. For a partitioned table, `default_insert_only` counts
     # as `default`. Spock picks either, depending on how the table was created, and rows replicate according to the
@@ -3713,6 +3737,7 @@ jq_find_metadata_drift() {
         end
       | select((.sets as $sets | $metadata[$node] | .tables = {($table): $sets} | membership($table)) != $now);
 
+    # Finds the tables that are in the wrong replication sets on a node.
     def table_drift: nodes as $node | .metadata[$node].tables as $tables | ($tables | keys[]) as $table
       | $tables[$table] as $now | expect_table($node; $table) | (.sets | map(.set) | join(", ")) as $names
       | . + {$node, kind: "table", sql: ([
@@ -3725,6 +3750,7 @@ jq_find_metadata_drift() {
         else {text: "\($node) does not replicate \($table) (\($names)) as it should"} end
       + if $now == [] then {repair: "other nodes may be missing rows of \($node), which did not replicate \($table)"} else {} end;
 
+    # Finds the tables that one node replicates and another node lacks.
     def missing_tables: nodes as $node | (nodes | select(. != $node)) as $other
       | (.metadata[$other].tables | to_entries[] | select(.value != []).key) as $table
       | select(.metadata[$node].tables[$table] == null)
@@ -3732,7 +3758,8 @@ jq_find_metadata_drift() {
       | {$node, kind: "missing table", text: "\($node) has no table \($table), which \($other) replicates: create it there",
         repair: "\($node) is missing rows of \($table), because it had no such table"};
 
-    def set_drift: rebuilt_nodes as $node | .metadata[$node].sets as $now
+    # Finds the replication sets that are missing or different on a rebuilt node.
+    def replication_set_drift: rebuilt_nodes as $node | .metadata[$node].sets as $now
       | ([{}, .metadata[model_nodes($node)].sets, .saved_metadata[$node].sets] | add | to_entries[])
         as {key: $set, value: $actions}
       | select($now[$set] != $actions)
@@ -3750,6 +3777,7 @@ jq_find_metadata_drift() {
         | any(.metadata[].tables[][]; .set == $set) and ($others == [] or IN($set; $others[].sets[]))
       end;
 
+    # Finds the replication sets that a subscription to or from a rebuilt node lacks.
     def subscription_drift: nodes as $node | (.metadata[$node].subscriptions | to_entries[]) as {key: $provider, $value}
       | select(.metadata[$provider] and (is_rebuilt($node) or is_rebuilt($provider)))
       | ((.metadata[$provider].sets | keys) - $value.sets)[] as $set | select(should_subscribe($node; $provider; $set))
@@ -3770,7 +3798,8 @@ jq_find_metadata_drift() {
           select(($now | is_behind($before)) or (($now.is_called | not) and $now.definition != $before.definition))
           | {text: "the sequence \($name) on \($node) has restarted. This statement moves it a million values past its position at the last backup",
             sql: ("ALTER SEQUENCE \($name) \($before.definition) RESTART; "
-              + "SELECT setval(\($name | literal), \($before.next) + \($before.increment) * 1000000::bigint);" | locally)}
+              + "SELECT setval(\($name | literal), \($before.next) + \($before.increment) * 1000000::bigint);"
+              | unreplicated)}
         else
           select(($now.is_called | not) and ($now.has_rows or $used != []))
           | select(.metadata[$node].tables[$now.table // ""] != [])
@@ -3778,23 +3807,25 @@ jq_find_metadata_drift() {
           | ([($now | select(.table) | "(SELECT max(\(.column)) FROM \(.table))"), $used[], "0"] | join(", ")) as $highest
           | {text: "the sequence \($name) on \($node) has restarted, and no backup has recorded its range. This statement starts a new range",
             sql: ("ALTER SEQUENCE \($name) NO MAXVALUE; "
-              + "SELECT setval(\($name | literal), greatest(\($highest))::bigint + \($rank)00000000);" | locally)}
+              + "SELECT setval(\($name | literal), greatest(\($highest))::bigint + \($rank)00000000);" | unreplicated)}
         end;
 
+    # Finds the materialized views that are empty on a rebuilt node, but should be populated.
     def view_drift: rebuilt_nodes as $node | (.metadata[$node].views[] | select(.is_populated | not).name) as $name
       | select(first((.saved_metadata[$node], .metadata[model_nodes($node)]).views[]?
         | select(.name == $name)).is_populated)
       | {$node, kind: "view", is_certain: true, text: "the materialized view \($name) on \($node) is empty",
-        sql: ("REFRESH MATERIALIZED VIEW \($name);" | locally)};
+        sql: ("REFRESH MATERIALIZED VIEW \($name);" | unreplicated)};
 
     def extension_drift: rebuilt_nodes as $node
       | (first(saved_value($node; .extensions), .metadata[model_nodes($node)].extensions)
         - .metadata[$node].extensions)[]
       | {$node, kind: "extension", is_certain: true, text: "\($node) lacks the extension \(.)",
-        sql: ("CREATE EXTENSION IF NOT EXISTS \(.) CASCADE;" | locally)};
+        sql: ("CREATE EXTENSION IF NOT EXISTS \(.) CASCADE;" | unreplicated)};
 
     drop_metadata_of_other_database | . as $all
-    | [extension_drift, set_drift, table_drift, missing_tables, subscription_drift, sequence_drift, view_drift]
+    | [extension_drift, replication_set_drift, table_drift, missing_tables, subscription_drift,
+      sequence_drift, view_drift]
     | map(.node as $node | .is_of_rebuilt //= ($all | is_rebuilt($node)))' "$@"
 }
 
@@ -3824,18 +3855,18 @@ jq_compare_schemas() {
 # == approvals.sh
 # The operator approves a repair by passing its ID to --approve. That command stays in shell histories and automated
 # jobs, and must not approve a similar difference later. So an ID is a hash of what the operator was shown, and can be
-# applied only once. etcd keeps each database's applied IDs. If a new repair would get an applied ID, the ID is hashed
-# again, so that the old command approves nothing.
+# applied only once. etcd keeps each database's applied IDs. If a new repair would get one of those IDs, its ID is
+# hashed again, so that the old command approves nothing.
 
 # Prints the --approve IDs that have already been applied to a database, as a JSON array. Fails if etcd does not answer.
 get_used_approval_ids() {
   local database="$1"
-  retry_once get_record "plan-recovery/approvals/${database}" | jq -sc 'add // []'
+  retry_once get_etcd_value "plan-recovery/approvals/${database}" | jq -sc 'add // []'
 }
 
 # Prints the ID that the operator must pass to --approve to accept a difference between nodes, or fails. The ID is a
-# hash of the argument `description`. make_id in offer-choices.sql does the same for row repairs, whose descriptions
-# never leave Postgres.
+# hash of the argument `description`. make_approval_id in offer-choices.sql does the same for row repairs, whose
+# descriptions never leave Postgres.
 get_approval_id() {
   local database="$1" description="$2"
   local used hash
@@ -3878,8 +3909,8 @@ jq_assess_database() {
     # show no trace of that.
     # Each promotion begins a timeline, and Patroni records that timeline'\''s leader. If two timelines in a row have
     # the same leader, the leader has only restarted, and nothing was skipped. If a leader is unknown, a failover is
-    # assumed. Patroni records no leader for timeline 1. That leader is recognized as the only instance whose data is
-    # not a copy.
+    # assumed. Patroni records no leader for timeline 1, but that leader must be the only instance whose data did
+    # not begin as a copy.
     def list_unchecked_failovers($primaries):
       [. as $db | $primaries[] | . as $primary | $db.nodes[.node] as $node
         | ({"1": (select(.irregularities.is_copy == false).id // null)} + $node.leaders
@@ -3909,10 +3940,12 @@ jq_assess_database() {
     def natural_key: [[strings | scan("[0-9]+|[^0-9]+") | if test("^[0-9]") then tonumber else . end], .];
     def unique_names: unique_by(natural_key);
 
+    # Describes a range of commits that a node may have missed.
     def describe_loss:
       if .node == .origin then "\(.node) may have lost commits of its old primary"
       else "\(.node) may have missed commits of \(.origin)" end;
-    # `notes` has the saved warnings that rows may be missing, and `verdict` is the result of the last comparison.
+    # Prints each reason to compare the nodes'\'' rows. The field `notes` has the saved warnings that rows may be
+    # missing. The field `verdict` is the result of the last comparison.
     def reasons:
       (.losses | map(select(.before == null or .after < .before) | describe_loss) | unique_names[]),
       (.nodes[] | select(.has_discards) | "\(.node) has discarded transactions"),
@@ -3920,10 +3953,13 @@ jq_assess_database() {
       (select(.notes != "" and .notes != .verdict.notes) | "a saved warning says that rows may be missing"),
       (select(.verdict.is_unfinished) | "the last comparison is unfinished");
 
+    # Returns a finding with the text "cause: remedy" if the condition holds, or else nothing.
     def rule($rule; $status; condition; cause; remedy):
       select(condition) | {$rule, $status, text: ([cause, remedy] | join(": "))};
+    # Tells the operator to run SQL on a node.
     def run_on($node; $sql): "run on \($node): \($sql)";
     def quoted: "\u0027\(.)\u0027";
+    # Returns the SQL that changes a Postgres setting and reloads the configuration.
     def set($name; $value): "ALTER SYSTEM SET \($name) = \($value | quoted); SELECT pg_reload_conf();";
 
     # Whether the database was already in the state "failed" before the recovery.
@@ -3940,8 +3976,9 @@ jq_assess_database() {
         "this script could not inspect the database"; "plan-recovery/log has the details. Run this script again"),
       rule("not-in-backup"; "broken"; .blocker == "not in backup"; .advice; empty);
 
-    # Checks the states that the API reports. The state "degraded" is no fault here if an instance does not answer,
-    # because since Control Plane 0.11, even a deliberately stopped instance causes that state.
+    # Checks the states that the API reports for a database and its services. The state "degraded" is ignored if an
+    # instance does not answer, which other rules report. Since Control Plane 0.11, even a deliberately stopped instance
+    # causes that state.
     def database_rules:
       first(
         rule("database-had-failed"; "excused"; had_failed; "the database had failed before the recovery"; empty),
@@ -3950,6 +3987,7 @@ jq_assess_database() {
       (select(had_failed | not).services[] | rule("service-down"; "broken"; .state != "running";
         "service \(.id) is \(.state)"; "check its log on \(.host)"));
 
+    # Reports why an instance has not answered the queries.
     def unreachable_instance_rules($db): first(
       rule("quarantined"; "broken"; .is_quarantined;
         "\(.id) is waiting for its data to be checked"; "run bash recover.sh on \(.host)"),
@@ -3969,10 +4007,12 @@ jq_assess_database() {
       rule("instance-down"; "broken"; true;
         "\(.id) is \(.status)\(if .error then " (\(.error))" else "" end)"; "check Patroni on \(.host)"));
 
+    # Checks that the Patroni of a running instance is connected to etcd.
     def instance_rules($db): .id as $id
       | rule("disconnected"; "broken"; .is_registered | not;
         "the Patroni of \($id) on \(.host) is not connected to etcd"; $db.run.restart | sub("INSTANCE"; $id));
 
+    # Checks that a node has exactly one primary, and every instance that its spec lists.
     def node_rules($db): .name as $node | [$db.instances[] | select(.node == $node)] as $members
       | ($members | map(select(.state.is_primary)) | length) as $count
       | select(.is_held or $members != [] or ($db | had_failed | not)) | first(
@@ -3986,6 +4026,7 @@ jq_assess_database() {
           | rule("instance-missing"; if $db | had_failed then "excused" else "broken" end; $hosts != [];
             "the spec gives \($node) an instance on \($hosts | join(", ")), but there is none"; "update the database")));
 
+    # Checks that a primary accepts writes, has finished copying its tables, and archives its WAL.
     def primary_rules($db):
       rule("read-only"; "broken"; .state.is_read_only; "\(.node) refuses writes"; "run the interrupted command again, or "
         + run_on(.node; "ALTER SYSTEM RESET default_transaction_read_only; SELECT pg_reload_conf();")) + {is_final: true},
@@ -3998,6 +4039,7 @@ jq_assess_database() {
           "\(.id) cannot archive its WAL"; "check its Postgres log and its repository"),
         rule("archiving-unknown"; "unknown"; .archived == null; "could not tell whether \(.id) archives its WAL"; empty)));
 
+    # Checks that a replica streams from its primary, and has neither fallen behind nor diverged.
     def replica_rules($primary):
       .["contains:\($primary.id)"] as $has_caught_up | $primary["contains:\(.id)"] as $is_contained | first(
         rule("replica-diverged"; "broken"; $is_contained == false;
@@ -4018,6 +4060,7 @@ jq_assess_database() {
     def can_test_replication($provider):
       all(.spock, .progress, .received, $provider.spock, $provider.sync_event; . != null);
 
+    # Checks replication from the primary $provider to the primary in the input.
     def subscription_rules($db; $provider):
       $provider.node as $from | .node as $to | .spock.subscriptions[$from] as {$name, $slot, $is_enabled}
       | "replication from \($from) to \($to)" as $it | (.received[$from].lsn < $provider.first.sync_event) as $is_behind
@@ -4057,8 +4100,8 @@ jq_assess_database() {
         rule("behind"; "broken"; $is_behind;
           "\($it) is down or behind"; "a test message has not arrived. Check the Postgres logs of \($to) and \($from)"));
 
-    # A provider that does not answer queries cannot be made to send a test message. Its subscribers can still
-    # report whether their subscriptions to it are down.
+    # Checks replication from a provider that does not answer queries. Such a provider cannot send a test message, so
+    # this relies on its subscribers to report that their subscriptions are down.
     def unreachable_provider_rules($db; $primaries): .node as $to
       | .progress // {} | to_entries[] | .key as $from
       | select($db.nodes[$from] and (IN($from; $primaries[].node) | not))
@@ -4073,7 +4116,7 @@ jq_assess_database() {
       + {note: .repair, is_final: (.is_of_rebuilt and .kind != "missing table")};
 
     # These rules check that a database which is healthy now would also survive the next failure without loss.
-    def readiness_rules($db): (.readiness.etcd_hosts | list_voters_not_in_config($db.run.voters)) as $unknown
+    def next_failure_rules($db): (.readiness.etcd_hosts | list_voters_not_in_config($db.run.voters)) as $unknown
       | rule("readiness-unknown"; "unknown"; .readiness.etcd_hosts == null;
           "could not read the Patroni configuration of \(.id)"; "plan-recovery/log says why") + {settles: true},
         rule("etcd-servers"; "at risk"; $unknown != [];
@@ -4104,7 +4147,7 @@ jq_assess_database() {
 
     # Checks that a replica has its primary'\''s logical slots. Without them, subscribers would skip rows after a
     # failover.
-    def takeover_rules($db; $primary):
+    def replica_slot_rules($db; $primary):
       ([$db.instances[] | select(.node != $primary.node).spock.subscriptions[$primary.node].slot | values]
         - (.readiness.ready_slots | values) | unique | select(. != [])) as $slots
       | "a failover to \(.id) would skip rows, because it lacks the slot \($slots | join(", "))" as $cause | first(
@@ -4120,15 +4163,15 @@ jq_assess_database() {
 
     # Warns if a replica'\''s copies of the logical slots have no consistent snapshot, because a failover could then
     # skip commits. A database with a single node has no subscribers, so it is not affected.
-    def snapshot_rules($db): rule("replica-without-snapshots"; "at risk";
+    def slot_snapshot_rules($db): rule("replica-without-snapshots"; "at risk";
       .readiness.lacks_snapshots and ($db.nodes | length) > 1;
       "a failover to \(.id) may skip the last commits of its primary, because spock.failover_slots_database is not set";
       "set it to \($db.name) in the postgresql_conf of the spec, and restart the instance") + {about: [.id]};
 
     # Reports work that these scripts have begun and not finished, such as a new node that is still closed to clients.
-    # Resubmitting an old spec can also close a node, if that spec still has the scripts'\'' pg_hba rule. recover.sh
-    # does not know of such a node, so the suggested command then includes --database.
-    def unfinished_rules: . as $db
+    # A node is also closed if somebody resubmits an old spec that still has the scripts'\'' pg_hba rule. recover.sh
+    # would not find that node by itself, so the suggested command then includes --database.
+    def unfinished_work_rules: . as $db
       | (.nodes[] | rule("closed"; "broken"; .is_closed; "\(.name) is closed to clients, because its rebuild is unfinished";
           "run bash recover.sh" + if $db.is_being_rebuilt then "" else " --database \($db.id)" end),
         rule("promotion-unfinished"; "unknown"; .is_promoting;
@@ -4141,17 +4184,18 @@ jq_assess_database() {
         | rule("host-postponed"; "to do"; true; "\(.) is waiting for its replicas or services"; "run bash recover.sh here"));
 
     # Reports the replication slots that no subscriber uses.
-    def slot_rules($primaries): .node as $node | .spock.idle_slots[]?
+    def unused_slot_rules($primaries): .node as $node | .spock.idle_slots[]?
       | rule("unused-slot"; "at risk"; IN($primaries[].spock.subscriptions[$node].slot) | not;
         "the slot \(.) has no subscriber, and retains WAL"; run_on($node; "SELECT pg_drop_replication_slot(\(quoted));"))
         + {about: [$node, .]};
 
     # Reports the saved warnings that rows may be missing ($notes), until the operator deletes their file.
-    def comparison_flag_rules($notes): ($notes[] | rule("repair-note"; "repair"; . != ""; .; empty)),
+    def saved_warning_rules($notes): ($notes[] | rule("repair-note"; "repair"; . != ""; .; empty)),
       rule("repair-note"; "repair"; $notes != []; "when you have dealt with the warnings above (see Repairing a node in databases.md), "
         + "delete \(.run.data_dir)/plan-recovery/repairs/\(.id)"; empty);
 
-    # A schema migration may still be replicating, so a difference is checked a second time before it is reported.
+    # Reports differences between the nodes'\'' schemas. A migration may still be replicating, so each difference is
+    # checked a second time first.
     def schema_rules($primaries):
       ([.schema_differences[]?] - .accepted_differences) as $new | .run.approved as $approved
       | if all($primaries[]; .has_schema) | not then
@@ -4166,7 +4210,7 @@ jq_assess_database() {
     # Whether the rows have been compared in this run. The field `comparison` has the repair script'\''s mode and exit
     # status. Status 78 is ambiguous: the repair script is either waiting for a decision, or has refused to start. So
     # status 78 counts only if the repair script has saved a new result in etcd.
-    def is_compared: .comparison.mode == "apply"
+    def are_rows_compared: .comparison.mode == "apply"
       and (.comparison.status == 0 or (.comparison.status == 78 and .verdict.run != .earlier_run));
 
     def list_reasons_to_compare($primaries; $notes): .id as $id
@@ -4181,15 +4225,16 @@ jq_assess_database() {
       [rule("losses-unknown"; "unknown"; any($primaries[]; .irregularities == null);
         "could not tell whether its nodes have missed any commits"; empty)],
       [$findings[] as $text | rule("comparison-unfinished"; "unknown"; .verdict.is_unfinished; $text; empty)],
-      [rule("comparison-failed"; "unknown"; .comparison.mode == "apply" and (is_compared | not);
+      [rule("comparison-failed"; "unknown"; .comparison.mode == "apply" and (are_rows_compared | not);
         "its rows could not be compared"; "see the error above")],
       [$findings[] as $text | rule("rows-differ"; "repair"; true; $text; empty)
         + {about: [.verdict | .choices[]?, .undecided[]?]}],
       [rule("comparison-previewed"; "unknown"; .comparison.mode == "preview" and $reasons != [];
         "a dry run does not save the result of comparing its rows"; "see the comparison above")],
-      [$reasons[] as $text | rule("not-compared"; "unknown"; is_compared | not; $text; "run bash recover.sh")]
+      [$reasons[] as $text | rule("not-compared"; "unknown"; are_rows_compared | not; $text; "run bash recover.sh")]
       | select(. != []))[];
 
+    # Whether the repair script still has to compare the database'\''s rows in this run.
     def needs_comparison($primaries; $reasons): all($primaries[]; .irregularities != null) and .comparison.status != 0
       and ($reasons != [] or (.verdict.findings[0] != null and .run.may_read_rows));
 
@@ -4198,7 +4243,9 @@ jq_assess_database() {
       | comparison_rules($primaries; $reasons), (select(needs_comparison($primaries; $reasons)) | {action: "compare"});
 
     def ratio($total): if $total == 0 then "-" else "\(length)/\($total)" end;
+    # Whether a finding is a failed check, or a check that could not tell.
     def is_fault: .status == "broken" or .status == "unknown";
+    # Maps the status of a finding to the status of its database, the most severe first.
     def statuses: [["broken", "BROKEN"], ["unknown", "NOT VERIFIED"], ["excused", "NOT VERIFIED"], ["repair", "REPAIR"],
       ["at risk", "AT RISK"], ["to do", "ok"]];
 
@@ -4221,12 +4268,12 @@ jq_assess_database() {
     | [(select($is_verdict) | rule("deleted"; "broken"; .run.is_from_backup and .instances != {}
           and all(.instances[]; .state | not) and any($health[]; .status == "broken"); "no instance is running";
         "only if it was deleted after the backup, run bash recover.sh --delete-database \(.id)")),
-      $health[], (select($is_verdict) | unfinished_rules)] as $basics
-    | [select($is_verdict) | ([.instances[] | select(.state) | readiness_rules($db)] | unique[]),
+      $health[], (select($is_verdict) | unfinished_work_rules)] as $basics
+    | [select($is_verdict) | ([.instances[] | select(.state) | next_failure_rules($db)] | unique[]),
       failover_rules, etcd_member_rules,
-      ($replicas[] | primary as $primary | select([replica_rules($primary)] == []) | takeover_rules($db; $primary)),
-      ($replicas[] | snapshot_rules($db)),
-      (select($has_all_nodes) | $primaries[] | slot_rules($primaries))] as $readiness
+      ($replicas[] | primary as $primary | select([replica_rules($primary)] == []) | replica_slot_rules($db; $primary)),
+      ($replicas[] | slot_snapshot_rules($db)),
+      (select($has_all_nodes) | $primaries[] | unused_slot_rules($primaries))] as $readiness
     # Collect the warnings about missing rows (`notes`) that have to be saved:
     # - each warning that is not saved yet
     # - each warning that another host has left in etcd
@@ -4243,7 +4290,7 @@ jq_assess_database() {
     | ($has_all_nodes and (any($basics[]; is_fault) | not)) as $is_comparable
     | [select($is_comparable) | schema_rules($primaries)] as $schemas
     | [select($is_comparable and (any($schemas[]; is_fault) | not)) | row_rules($primaries; $notes)] as $rows
-    | ($basics + $readiness + [comparison_flag_rules($notes)] + $schemas + $rows) as $all
+    | ($basics + $readiness + [saved_warning_rules($notes)] + $schemas + $rows) as $all
     | . + {
       findings: [statuses[][0] as $status | $all[] | select(.status == $status) | {rule, status, text, about}],
       status: first((statuses[] | select(IN(.[0]; $all[].status))[1]), "ok"),
@@ -4253,7 +4300,7 @@ jq_assess_database() {
       actions: ["note \($new_notes[])", "forget \(.remote_notes // {} | keys[])", ($all[].action | values)],
       failovers: [select($is_comparable) | list_unchecked_failovers($primaries)[].key],
       is_settled: (any($health[]; .is_final) or (any($health[]; is_fault) or any($all[]; .settles) | not)),
-      has_uncompared_rows: ($is_comparable and $rows == [] and (is_compared | not))
+      has_uncompared_rows: ($is_comparable and $rows == [] and (are_rows_compared | not))
     }' "$@"
 }
 
@@ -4264,12 +4311,12 @@ jq_assess_database() {
 # data can be that old if it came from a backup, or from a server that a network partition had cut off. These functions
 # delete nothing.
 
-# Succeeds on the recovery host if the restored data may lack changes that the old cluster has made.
+# Succeeds if the restored etcd data may lack changes that the old cluster made. Works only on the recovery host.
 may_have_missed_changes() {
   has_marker_file from-backup || { has_marker_file source && ! is_restored_data_current; }
 }
 
-# Prints a phrase for messages that says when the old cluster made the changes that the restored etcd data lacks.
+# Prints a phrase for warnings, such as "after the backup". It says when the changes were made that the restore missed.
 describe_time_of_missed_changes() {
   if has_marker_file from-backup; then echo 'after the backup'; else echo "while ${RECOVERY_HOST} was cut off"; fi
 }
@@ -4295,7 +4342,8 @@ list_local_instances() {
   done
 }
 
-# Prints the end of a warning about a deployed database that the restored etcd data lacks, with advice to adopt it.
+# Prints the second half of a warning: a database is deployed, but missing from the restored etcd data. The text also
+# says how to make the Control Plane adopt that database.
 describe_unknown_database() {
   local database="$1"
   local when stop_advice
@@ -4317,8 +4365,8 @@ get_restore_plan_field() {
   jq -Rsrc "fromjson? | objects | ${filter} | values" "${RUN_DIR}/restore-plan.json"
 }
 
-# Succeeds if the restored etcd data cannot have missed a failover, and so names the current primaries. Earlier releases
-# had no restore plan, and recorded that fact in the marker file `current`.
+# Succeeds if the restored etcd data cannot have missed a failover, and so names the current primaries. The answer comes
+# from the restore plan. Earlier releases had no restore plan, so their marker file `current` is read too.
 is_restored_data_current() {
   local rule
   rule=$(get_restore_plan_field .promotion.rule) || abort
@@ -4379,25 +4427,25 @@ request_comparison_after_failover() {
 # Prints the saved result of a database's last row comparison, or {} if there is none. jq_build_verdict describes it.
 get_comparison_result() {
   local database="$1"
-  retry_once get_record "plan-recovery/verdicts/${database}" | jq -sc 'add // {}' || die_etcd_unreadable
+  retry_once get_etcd_value "plan-recovery/verdicts/${database}" | jq -sc 'add // {}' || die_etcd_unreadable
 }
 
 # ==== 16. Verification ================================================================================================
 
 # == acceptance.sh
 
-# Updates the databases' verification reports (REPORTS) with the findings that the operator has accepted. A report with
-# further acceptable findings gets an --accept ID for them. The argument `mode` is normally `apply`. It is `preview` if
-# verification has not saved its new warnings about missing rows.
+# Marks the findings that the operator has accepted in the databases' verification reports (REPORTS). Any remaining
+# REPAIR or AT RISK findings get an ID for --accept. The argument `mode` is `apply`, or `preview` if verification has
+# not saved its new warnings about missing rows.
 mark_accepted_findings() {
   local mode="$1"
   local databases database report others id ids=''
-  # Offer an --accept ID only on the recovery host, because only recover.sh on that host takes the option. A database
-  # that is verified on another host cannot be queried from there, so its ID would be useless.
+  # Offer an --accept ID only on the recovery host, because only recover.sh on that host takes the option. Other hosts
+  # verify only databases that the recovery host cannot query, so an ID from them would be useless.
   if [[ "${HOST}" != "${RECOVERY_HOST}" ]]; then return 0; fi
   databases=$(jq -r 'select(.accepted_findings[0] or any(.findings[].status; IN("repair", "at risk"))).id' <<<"${REPORTS}")
   for database in ${databases}; do
-    report=$(identify_findings "${database}" "${mode}")
+    report=$(add_finding_identities "${database}" "${mode}")
     id=$(get_acceptance_id "${database}" "${report}")
     ids+=" ${id}"
     report=$(jq_mark_accepted -c --arg id "${id}" --arg given "${OPTIONS[--accept]:-}" <<<"${report}")
@@ -4407,8 +4455,9 @@ mark_accepted_findings() {
   warn_of_unknown_acceptance_ids "${ids}"
 }
 
-# Prints a database's verification report, with a stable identity for each finding that the operator can accept.
-identify_findings() {
+# Prints a database's verification report, and adds an `identity` to each finding that the operator can accept. A later
+# run uses the identity to recognize an accepted finding.
+add_finding_identities() {
   local database="$1" mode="$2"
   local notes=''
   if [[ -e "plan-recovery/repairs/${database}" ]]; then
@@ -4455,8 +4504,8 @@ jq_identify_findings() {
 # $id is the --accept ID for the remaining findings. If the operator has passed that ID (in $given), those findings are
 # accepted too. Otherwise the ID is offered in the field `acceptance_id`. Any change adds the action `accept`, which
 # saves the accepted findings in etcd.
-# A finding that has disappeared loses its acceptance. The exception is a broken or unverified database: some of its
-# checks were skipped, so the finding may still apply.
+# When a finding disappears, its acceptance is deleted. In a broken or unverified database the acceptance is kept,
+# because the check behind the finding may just have been skipped.
 jq_mark_accepted() {
   jq '
     [.accepted_findings[]?] as $before | [.findings[].identity | values] as $current
@@ -4568,22 +4617,22 @@ jq_summarize_databases() {
 # == relocation.sh
 # Updates a host's certificates and configuration when that host, or the recovery host, has moved to a new address.
 
+# Warns that hosts have new addresses, so the bundle must be compiled again.
 report_changed_host_addresses() {
   local moves corrected task='correct these addresses in your inventory, compile it'
   if ! has_any_address_changed; then return 0; fi
   moves=$(list_address_changes | awk '{ print $1 " to " $3 }' | paste -sd ,)
   corrected=$(get_inventory_with_new_addresses)
   if [[ -n "${corrected}" ]]; then task="compile ${DATA_DIR}/plan-recovery/inventory.json"; fi
-  warn "hosts have moved: ${moves//,/, }. Triage and monitoring still use their former addresses. Once the recovery is \
+  warn "hosts have moved: ${moves//,/, }. Triage and monitoring still use the old addresses. Once the recovery is \
 finished, ${task}, and set up every server with the new bundle"
 }
 
 # ==== 8. Swarm ========================================================================================================
 
 # == stack-reader.sh
-# Reads stack files with awk, because hosts have no YAML tool and Docker 20.10 has no "stack config". YAML that this
-# parser does not understand never blocks a recovery, because the checks object only to values that the parser has
-# found.
+# Reads stack files with awk, because hosts have no YAML tool and Docker 20.10 has no "stack config". The parser may
+# miss values in unusual YAML. That never blocks a recovery, because only the values that it finds are checked.
 
 # Flattens a stack file into one line per value: a path such as /services/host-1/image, a tab, and the value. All items
 # of a list have the same path. YAML aliases are resolved, and each variable is replaced with its default.
@@ -4680,7 +4729,7 @@ get_stack_image() {
 # == swarm/registry.sh
 
 # Succeeds if an image reference has a tag. A colon before the last slash belongs to the registry's port.
-has_tag() {
+has_image_tag() {
   local name="${1%@*}"
   [[ "${name##*/}" == *:* ]]
 }
@@ -4695,8 +4744,8 @@ advise_verifying_on_other_hosts() { :; }
 # ==== 12. Promotion ===================================================================================================
 
 # == effects.sh
-# Describes the possible effects of the promote script. The operator sees these lines in the confirmation prompt of that
-# script, and of every script that starts it.
+# Describes the possible effects of the promote script. The operator sees them in its confirmation prompt, and in the
+# prompt of every script that calls it.
 
 # Tells the operator, for the confirmation prompt, which promoted nodes still have to resume replication.
 announce_unfinished_promotions() {
@@ -4764,7 +4813,8 @@ run_in_temporary_service() (
   # Change: docker service create --name ${service} ... (runs one query, even in a dry run)
   docker_retry service create --detach --name "${service}" --no-resolve-image --no-healthcheck \
     --restart-condition none --entrypoint "${program}" "${options[@]}" "${arguments[@]}" >/dev/null || return
-  poll_until "${DEADLINE_SWARM}" "a container beside ${instance}" "Running|${ended}" probe_service_task "${service}" \
+  poll_until "${DEADLINE_SWARM}" "a container for psql on the host of ${instance}" "Running|${ended}" \
+    probe_service_task "${service}" \
     && poll_until "${seconds}" "the query on ${instance}" "${ended}" probe_service_task "${service}" \
     && docker_once service logs --raw "${service}" && [[ "${LAST_STATE}" == 'Complete' ]] || status=$?
   docker_retry service rm "${service}" >/dev/null || return
@@ -4869,8 +4919,8 @@ jq_build_swarm_requests() {
 
 # == swarm/list-query-options.jq
 
-# Reads an instance's service, and prints the Docker arguments for a temporary service on the same Swarm node, with the
-# instance's networks, certificates and image.
+# Reads an instance's Swarm service, and prints the Docker arguments for a temporary service in which to run a
+# query. That service gets the instance's Swarm node, networks, certificates and image.
 jq_list_query_options() {
   jq '
     .[0].Spec.TaskTemplate
@@ -4912,7 +4962,8 @@ record_checked_timeline() {
 
 # == acceptance.sh
 
-save_acceptance() {
+# Saves a database's accepted findings in etcd, and records the --accept ID so that it cannot be used again.
+save_accepted_findings() {
   local report="$1"
   local fields database ids record findings finding
   fields=$(jq -r --arg recovery "${RECOVERY_ID}" \
@@ -4975,8 +5026,8 @@ SQL
 # Some jobs, such as promotion and row repair, are scripts of their own, which other scripts start as one of their steps.
 
 # Runs another recovery script under this script's lock, and returns its exit status. The child runs in the background,
-# because bash handles a signal at once only during `wait`. The argument `name` keeps the PID files of parallel children
-# apart.
+# because bash delays signal handlers during a foreground command. The argument `name` is used for the child's PID file,
+# so that parallel children do not share a file.
 run_child_script() {
   local name="$1" script="$2" arguments=("${@:3}")
   local pid_file="${SHARED_SCRATCH}/child-script.${name}" status=0
@@ -4988,7 +5039,7 @@ run_child_script() {
   return "${status}"
 }
 
-# Runs another script of this bundle with this script's common options, and exits if it fails.
+# Runs another script of this bundle, and exits if it fails. Passes on common options such as --verbose.
 run_bundle_script() {
   local name="${1##*/}" script="${SELF%/*/*}/$1" arguments=("${@:2}")
   local given status=0
@@ -5019,6 +5070,7 @@ add_exit_hook() {
 
 # == data-directory.sh
 
+# Prints the path if it is a directory, and otherwise its nearest parent that exists.
 get_nearest_existing_directory() {
   local path="$1"
   until [[ -d "${path:-/}" ]]; do path="${path%/*}"; done
@@ -5052,13 +5104,13 @@ has_generated_config() {
 }
 
 # == effects.sh
-# Makes sure that the operator has confirmed each effect of a script, such as "host-2 is removed". A dry run lists the
-# effects, and recover.sh shows them. With --apply, the script works out its effects again, and stops at any new one.
+# Makes sure that the operator has confirmed each effect of a script, such as "host-2 is removed". recover.sh shows the
+# effects that a dry run finds. With --apply, the script works them out again, and stops if one is new.
 
-# Declares one effect of this script. A dry run adds the effect to the confirmation prompt of recover.sh. With --apply,
-# exits if the operator has confirmed a prompt without this effect. The arguments are:
+# Declares one effect of this script, such as the removal of a host. A dry run adds the effect to the confirmation
+# prompt of recover.sh. With --apply, exits if the confirmed prompt lacked this effect. The arguments are:
 # - subject: what is affected (a host, a database or DATABASE:NODE)
-# - effect: KIND or KIND:VALUE:VALUE. It must have every value in the description, because descriptions are not compared
+# - effect: KIND or KIND:VALUE:VALUE. Descriptions are not compared, so include every value that the description shows
 # - description: the text that the operator sees
 announce_planned_effect() {
   local subject="$1" effect="$2" description="$3"
@@ -5081,8 +5133,8 @@ exit_to_confirm_again() {
   exit 75
 }
 
-# Succeeds if the operator has confirmed this script's effects in recover.sh. Fails in phases 2 to 4, because the
-# operator confirms them together with phase 1. Also fails in a child script, which is confirmed with its parent.
+# Succeeds if the operator has confirmed this script's own effects in recover.sh. Fails in phases 2 to 4, which are
+# confirmed together with phase 1. Also fails in a child script, which is confirmed with its parent.
 has_operator_confirmed_script() {
   can_prompt_operator && ! is_step_of_another_script && has_match -xF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
 }
@@ -5121,8 +5173,8 @@ record_event() {
   record_events "${event}}"
 }
 
-# Records one event for each line of JSON. Until the preflight checks have passed, events are only queued in memory
-# (EVENT_QUEUE). So a dry run records nothing, and neither does a run that fails those checks.
+# Writes events, one line of JSON each, to the log and to syslog. Until the preflight checks have passed, events are
+# only queued in memory (EVENT_QUEUE). So nothing is recorded by a dry run, or by a run that fails those checks.
 record_events() {
   local events="$1"
   local event
@@ -5133,13 +5185,13 @@ record_events() {
   # A colon after the script's name marks the line as an event, unlike an ordinary message that contains JSON.
   while IFS= read -r event; do LOG_NAME="${LOG_NAME}:" log "${event}"; done <<<"${events}" || true
   flush_to_disk "${LOG_FILE}" || true
-  # Errors are not sent to syslog: they may quote database rows, and more people can read syslog than this log.
+  # Errors are not sent to syslog, because they may quote database rows, and syslog has more readers than our log.
   if [[ "${events}" == '{"event":"error"'* ]]; then return 0; fi
   with_timeout 2 logger --tag plan-recovery --size 8192 <<<"${LOG_NAME} ${events//$'\n'/$'\n'${LOG_NAME} }" || true
 } 2>/dev/null
 
-# Logs a command that changes something, and counts it, so that the `end` event can report the number of changes. Each
-# change appends one byte to a file, because a counter variable would miss the changes made in subshells.
+# Logs and counts a command that changes something. The count is reported when the script ends. Each change appends one
+# byte to a file, because a counter variable would miss the changes made in subshells.
 log_change() {
   local command="$1"
   debug "run: ${command}"
@@ -5147,7 +5199,7 @@ log_change() {
 }
 
 # == failures.sh
-# Error handling. A failed query must never be mistaken for the answer "no". So when a query fails, a function that
+# Error handling. A failed query must never be mistaken for the answer "no". After such a failure, a function that
 # prints a value returns an error, and a yes/no function aborts the script. Yes/no functions check the status of every
 # command themselves, because bash disables `set -e` inside a condition.
 
@@ -5156,7 +5208,7 @@ abort() {
   local status="$?"
   if ((status == 0)); then status=1; fi
   if ((BASHPID != ${JOB_PID:-$$})); then exit "${status}"; fi
-  report_failed_read "${status}" "${BASH_LINENO[0]}"
+  exit_after_failed_query "${status}" "${BASH_LINENO[0]}"
 }
 
 # Succeeds if an exit status is one that `die` uses (64 to 78), which means that the error has already been printed.
@@ -5166,7 +5218,7 @@ is_die_exit_status() {
 }
 
 # Exits after a query has failed. The error names the value that could not be read, and the step that is unfinished.
-report_failed_read() {
+exit_after_failed_query() {
   local status="$1" line="$2"
   local subject='an answer' cause="status ${status}" caller="${FUNCNAME[2]}" option=''
   local -a code etcd_failure=()
@@ -5207,11 +5259,10 @@ has_exit_status() {
   ((actual == expected)) || return "${actual}"
 }
 
-# Tells a program's negative answer, such as "not found", from a malfunction. Succeeds if the program has succeeded or
-# has given a negative answer. The first argument is a regular expression for such answers, and is matched against
-# "STATUS OUTPUT" in lower case. An operating system error, such as a full disk, is always a malfunction, because it
-# often makes a program also report invalid input.
-has_expected_outcome() {
+# Succeeds if a program has worked, even if its answer was negative, such as "not found". Fails on a malfunction. The
+# first argument is a regular expression for the negative answers. It is matched against "STATUS OUTPUT" in lower case.
+# A system error, such as a full disk, is always a malfunction, even if the program also reports invalid input.
+has_valid_answer() {
   local no="$1" status="$2" output="$3"
   if ((status == 0)); then return 0; fi
   if ((status > 128)) || is_out_of_resources_error "${output}" || is_permission_or_io_error "${output}"; then
@@ -5234,8 +5285,8 @@ is_permission_or_io_error() {
   [[ "${output,,}" =~ ${pattern} ]]
 }
 
-# Exits with the error message of a program that failed unexpectedly. If the program was killed, timed out or printed
-# nothing, only returns its status. Partial output is not shown, because it may contain secrets.
+# Exits with the error message of a program that failed unexpectedly. Returns the status instead if the program was
+# killed, timed out or printed nothing. The partial output of such a program is not shown, because it may have secrets.
 report_program_failure() {
   local command="$1" status="$2" output="$3"
   if ((status > 128 || status == 124)) || [[ -z "${output}" ]]; then return "${status}"; fi
@@ -5247,10 +5298,10 @@ report_program_failure() {
 }
 
 # Reports a program's failure as an error, unless the failure only means "no". The first argument is a regular
-# expression that matches "STATUS OUTPUT" for such a negative answer (see has_expected_outcome).
-report_unexpected_outcome() {
+# expression that matches "STATUS OUTPUT" for such a negative answer (see has_valid_answer).
+report_if_malfunction() {
   local no="$1" command="$2" status="$3" output="$4"
-  has_expected_outcome "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
+  has_valid_answer "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
 }
 
 # Runs a command as a yes/no check, and returns 0 for yes and 1 for no. The first argument is a regular expression for
@@ -5259,16 +5310,16 @@ is_successful() {
   local no="$1" command=("${@:2}")
   local output status=0
   output=$("${command[@]}" 2>&1) || status=$?
-  report_unexpected_outcome "${no}" "${command[*]}" "${status}" "${output}" || abort
+  report_if_malfunction "${no}" "${command[*]}" "${status}" "${output}" || abort
   ((status == 0))
 }
 
-# Runs a command and prints its output. The first argument is a pattern for harmless failures, which return 0.
+# Runs a command and prints its output. Ignores a failure if "STATUS OUTPUT" matches the regex in the first argument.
 get_output_allowing_failure() {
   local no="$1" command=("${@:2}")
   local output status=0
   output=$("${command[@]}" 2>&1) || status=$?
-  report_unexpected_outcome "${no}" "${command[*]}" "${status}" "${output}" || return
+  report_if_malfunction "${no}" "${command[*]}" "${status}" "${output}" || return
   printf '%s\n' "${output}"
 }
 
@@ -5288,13 +5339,13 @@ take_lock() {
 # Rule: the scripts use these functions in place of those three commands.
 
 # Prints attributes of a file, in a format of find -printf. Follows symbolic links.
-describe_file() {
+get_file_attributes() {
   local format="$1" files=("${@:2}")
   find -L "${files[@]}" -maxdepth 0 -printf "${format}\n"
 }
 
 # Prints the Unix time at which a file was last modified.
-get_modification_time() { describe_file %Ts "$1"; }
+get_modification_time() { get_file_attributes %Ts "$1"; }
 
 # Flushes the contents of files, or the entries of directories, so that they survive a power cut.
 flush_to_disk() { with_timeout 600 sync --data -- "$@"; }
@@ -5302,9 +5353,9 @@ flush_to_disk() { with_timeout 600 sync --data -- "$@"; }
 # == heartbeat.sh
 # Prints "Still working" whenever a script has printed nothing for a while, so that it does not appear to hang.
 
-# Starts the background process that prints "Still working", unless a parent script has already done so. A subshell
-# starts the process, so that it is not a child of this shell. With such a child, even a disowned one, `wait` could
-# hang: when bash misses the exit of a job, it keeps waiting as long as any child is left.
+# Starts the background process that prints "Still working", unless a parent script has already done so. The process is
+# started from a subshell, because a direct child, even a disowned one, could make `wait` hang. When bash misses the
+# exit of a job, it keeps waiting as long as any child is left.
 start_heartbeat() {
   if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then return 0; fi
   mkfifo -- "${SCRATCH}/heartbeat"
@@ -5317,8 +5368,8 @@ start_heartbeat() {
   export PLAN_HEARTBEAT_FD
 }
 
-# Kills the process that prints "Still working", and waits for it to exit. This watches /proc/PID/cwd, which disappears
-# at once. The PID itself may remain for seconds, until init reaps the process.
+# Kills the process that prints "Still working", and waits for it to exit. The exit is detected by /proc/PID/cwd, which
+# disappears at once. The PID itself may remain for seconds, until init reaps the process.
 stop_heartbeat() {
   local deadline=$((SECONDS + 3))
   if [[ -z "${HEARTBEAT_PID:-}" ]]; then return 0; fi
@@ -5400,14 +5451,14 @@ query_each_in_parallel() {
 
 # == network.sh
 
-# Prints the IP addresses of a host name or address. Prints nothing if the name is unknown, and also if no name server
-# answers. To test whether a host is up, use look_up_host, which tells those two cases apart.
+# Prints the IP addresses of a host name or address. Prints nothing if the name is unknown, or if no name server
+# answers. Before testing whether a host is up, use look_up_host instead, which exits if no name server answers.
 get_ip_addresses() {
   local address="$1"
   local entries not_found=2 timed_out=124
   if ! is_host_name "${address}"; then
     printf '%s\n' "${address}"
-  elif entries=$(call_resolver getent ahosts "${address}"); then
+  elif entries=$(run_with_short_dns_timeout getent ahosts "${address}"); then
     awk '!seen[$1]++ { print $1 }' <<<"${entries}"
   else
     has_exit_status "${not_found}" || has_exit_status "${timed_out}"
@@ -5428,7 +5479,7 @@ look_up_host() {
 
 # Runs a program that looks up a host name. The outage may have taken down a name server too, so the resolver is told to
 # try the next name server after 1 s instead of 5 s.
-call_resolver() {
+run_with_short_dns_timeout() {
   local seconds=$((${WAIT_FACTOR:-1} < 5 ? ${WAIT_FACTOR:-1} : 5))
   RES_OPTIONS="attempts:5 timeout:${seconds}" with_timeout 30 "$@"
 }
@@ -5439,13 +5490,13 @@ is_host_name() {
   [[ ! "${address}" =~ ^[0-9.]*$|: ]]
 }
 
-# Succeeds if the resolver says that a host name does not exist. getent fails in the same way when no name server
-# answers. So this tries to connect with bash instead, whose error message gives the reason.
+# Succeeds if the resolver says that a host name does not exist. getent cannot tell an unknown name from a dead name
+# server. So this tries to connect with bash instead, whose error message gives the reason.
 is_name_unknown() {
   local name="$1"
   local error
   # shellcheck disable=SC2016  # expanded by the inner bash
-  error=$(call_resolver bash -c '</dev/tcp/"$0"/"$1"' "${name}" 0 2>&1) || true
+  error=$(run_with_short_dns_timeout bash -c '</dev/tcp/"$0"/"$1"' "${name}" 0 2>&1) || true
   [[ "${error}" =~ 'Name or service not known'|'No address associated' ]]
 }
 
@@ -5508,8 +5559,8 @@ probe_port() {
   echo "${best}"
 }
 
-# Prints `open`, `refused` or `silent` (no answer) for a port. An error on this machine makes the function fail instead.
-# Printing `silent` would be unsafe then, because the server would appear to be down although it may have quorum.
+# Prints `open`, `refused` or `silent` (no answer) for a port. Fails if the error is on this machine. Printing `silent`
+# would be unsafe then, because a server that has quorum would appear to be down.
 probe_ip_address() {
   local ip_address="$1" port="$2" seconds="$3"
   local error status=0
@@ -5578,8 +5629,8 @@ http_request() {
 }
 
 # Succeeds if the last curl command failed because of the server, the network or a certificate. Other failures, such as
-# a full disk, say nothing about the server. An unreadable local certificate counts as a certificate failure, so that
-# the scripts go on and let this machine join. That case arises on a new machine, or after a power cut.
+# a full disk, say nothing about the server. A local certificate that curl cannot read also counts. That is common on a
+# new machine or after a power cut, and must not stop the scripts that join the machine to the cluster.
 is_http_or_network_error() {
   local status="$?"
   case "${status}" in
@@ -5641,7 +5692,7 @@ set_option() {
   OPTIONS["${flag}"]="${value}"
 }
 
-# Prints those of the given flags that this script was called with, and their values, one word per line.
+# Prints each flag in the arguments that is also on this script's command line, with its value. One word per line.
 list_given_options() {
   local flag
   for flag in "$@"; do
@@ -5656,7 +5707,7 @@ is_step_of_another_script() { [[ -n "${PLAN_LOCK_FD:-}" ]]; }
 
 # == output.sh
 
-# Messages go to descriptor 3, so that command substitutions never capture them. A closed terminal is not an error.
+# Prints a message with the time. It goes to descriptor 3, so that $(...) never captures it. Write errors are ignored.
 print_line() {
   local text="$1"
   if has_session_dropped; then return 0; fi
@@ -5727,7 +5778,7 @@ request_prompt_for_option() {
   add_to_summary "Request: ${flag} ${suggestion}"
 }
 
-# Prints advice for the operator. Under recover.sh, the advice is only logged, because recover.sh ends with its own.
+# Prints advice, such as what to run next. Under recover.sh, only logs it, because recover.sh gives its own advice.
 advise() {
   local text="$1"
   if is_run_by_recover_sh; then debug "${text}"; else info "${text}"; fi
@@ -5754,9 +5805,9 @@ report_error() {
 # == processes.sh
 # Ends the background jobs when a script exits. Their subshells are ended too, because a job does not forward signals.
 
-# Terminates all background jobs. Every process is suspended first, so that none can start a new process, or report
-# another's termination as a failure.
-stop_jobs() {
+# Terminates all background jobs. All their processes are suspended first. Otherwise one of them could start a new
+# process, or report the termination of another as a failure.
+stop_background_jobs() {
   local running pid frozen
   local -a pids
   running=$(jobs -p)
@@ -5798,7 +5849,8 @@ require_no_open_prompt() {
 
 # == sql.sh
 
-# Prints the SQL on standard input. Each argument NAME=VALUE turns :'NAME' into a string literal, as psql would.
+# Reads SQL from standard input, and prints it with its parameters filled in. As in psql, each argument NAME=VALUE
+# replaces :'NAME' with a string literal.
 substitute_sql_parameters() {
   local sql variable value quote="'"
   IFS= read -rd '' sql || true
@@ -5812,8 +5864,8 @@ substitute_sql_parameters() {
 
 # == sudo.sh
 
-# Puts sudo before each command in a message, so that an operator who used sudo can paste the command. Reads the message
-# from standard input, and prints it. Error and progress lines stay unchanged, because they only quote commands.
+# Reads a message from standard input, and prints it with sudo before each command, ready for the operator to paste.
+# Error and progress lines stay unchanged, because the commands in them are not meant to be run.
 add_sudo() {
   local commands='bash [^ 0-9-]|journalctl |fuser |kill [0-9]|ss -|ssh [^ ]+ true|ip (address|route) add '
   commands+="|$(get_service_command_pattern)" || return
@@ -5843,7 +5895,7 @@ get_service_command_pattern() {
 # Rule: once sudo has lost the operator's terminal, a script stops printing, and cancels any prompt. The log still gets
 # every line.
 
-# Finds the sudo process, as the nearest ancestor on another terminal, and exports its PID in PLAN_TERMINAL_RELAY.
+# Exports the PID of sudo in PLAN_TERMINAL_RELAY. sudo is taken to be the nearest ancestor process on another terminal.
 find_sudo_process() {
   local pid="$$" own_terminal='' parent terminal
   if [[ -n "${PLAN_TERMINAL_RELAY:-}" || ! -t 3 ]]; then return 0; fi
@@ -5884,7 +5936,7 @@ get_uptime() {
 
 # Runs a program with a time limit in seconds, such as 1.3, and returns 124 if the limit is reached. No other function
 # calls `timeout`. The program gets its own process group, so it survives the SIGHUP of a dropped SSH session. It runs
-# in the background, because bash handles Ctrl-C at once only during `wait`.
+# in the background, because bash would delay the handling of Ctrl-C during a foreground command.
 with_timeout() {
   local seconds="$1"
   local tenths started ended status=0
@@ -5896,7 +5948,7 @@ with_timeout() {
   # process group, because older releases of uutils' timeout would leave the program running.
   if ((BASHPID != $$)); then trap 'kill -- "$!" "-$!" 2>/dev/null || true; exit 130' INT TERM; fi
   wait "$!" || status=$?
-  # Some versions of `timeout` report a timeout as 125 or 137. A program can exit that way too, so check the time.
+  # Some versions of `timeout` report a timeout as 125 or 137. Those have other causes too, so check the elapsed time.
   if ((status == 125 || status == 137)); then
     read -r ended _ </proc/uptime
     if ((10#${ended/./} - 10#${started/./} >= tenths * 10)); then status=124; fi
@@ -5999,11 +6051,11 @@ use_bundled_tools() {
 }
 
 # Verifies the checksums of the bundled tools. Hashing takes about a second, which would prolong the outage in phases 2
-# to 4. So the scripts that recover.sh starts skip the hashing if no file's inode or change time has changed.
+# to 4. So a script skips the hashing if its parent, such as recover.sh, has done it and no file has changed since.
 require_bundled_tool_checksums() {
   local folder="$1" architecture="$2" expected="$3"
   local files found
-  if files=$(describe_file '%p %D %i %s %C@' "${BUNDLED_TOOLS_DIR}"/* 2>&1) \
+  if files=$(get_file_attributes '%p %D %i %s %C@' "${BUNDLED_TOOLS_DIR}"/* 2>&1) \
     && [[ "${PLAN_VERIFIED_TOOLS:-}" == "${expected} ${files}" ]]; then
     return
   fi
@@ -6026,7 +6078,7 @@ require_executable_tools() {
     die 69 "cannot execute ${unusable:-the tools in ${directory}}" \
       'copy the bundle to a file system without noexec, such as /root, and run: chmod 755 tools/*/*'
   fi
-  # A policy such as fapolicyd's can forbid execution although the file modes and the mount allow it, so try each tool.
+  # Try to run each tool, because a security policy such as fapolicyd's can block even an executable file.
   for name in 'age' 'etcd' 'etcdctl' 'etcdutl' 'jq'; do
     if [[ ! -e "${directory}/${name}" ]]; then continue; fi
     status=0
@@ -6047,21 +6099,24 @@ print_version() {
 require_commands() {
   local name
   for name in "$@"; do
-    if ! type -P "${name}" >/dev/null; then die 69 "${name} is not installed" "install it in one of ${PATH}"; fi
+    if ! type -P "${name}" >/dev/null; then
+      die 69 "${name} is not installed" "install it in one of these directories: ${PATH}"
+    fi
   done
 }
 
 # Exits if a tool is older than the given version. The other arguments are a command that prints the tool's version. If
 # that command prints no version, the check passes.
-require_version() {
+require_minimum_version() {
   local minimum="$1" name="$2"
   local version
   version=$(get_tool_version "${@:2}")
   if [[ -n "${version}" ]] && ! is_successful '^1 .*disorder' sort -V -c <<<"${minimum}"$'\n'"${version}"; then
-    die 69 "${name} ${minimum} or later is required, found: ${version}" "install it in one of ${PATH}"
+    die 69 "${name} ${minimum} or later is required, found: ${version}" "install it in one of these directories: ${PATH}"
   fi
 }
 
+# Runs a command such as `jq --version`, and prints the version number in its output, or nothing.
 get_tool_version() {
   local text
   text=$("$@" 2>/dev/null) || text=''
@@ -6070,18 +6125,18 @@ get_tool_version() {
 
 # Exits if jq, openssl or find is unsuitable. GNU's and uutils' find work, but BusyBox's and toybox's lack options.
 require_base_tools() {
-  require_version 1.6 jq --version
-  require_version 1.1 openssl version
+  require_minimum_version 1.6 jq --version
+  require_minimum_version 1.1 openssl version
   if ! has_support_for_options find / -maxdepth 0 -printf ''; then
-    die 69 'find lacks options that this script needs' 'install coreutils (GNU or uutils) and findutils'
+    die 69 'the find command lacks options that this script needs' 'install coreutils (GNU or uutils) and findutils'
   fi
 }
 
 # Runs a command, and fails if the program rejects one of its options.
 has_support_for_options() { is_successful '^[12] .*(unrecognized|unknown|invalid option|bad arg|usage)' "$@"; }
 
-# Exits if any of the programs below is BusyBox's version, which lacks options that the scripts use. This is checked
-# first, because the resulting errors would look like a lock conflict or a damaged file.
+# Exits if any of the programs below is BusyBox's version, which lacks options that the scripts use. This check runs
+# first, because BusyBox's errors would otherwise look like a lock conflict or a damaged file.
 require_no_busybox() {
   local busybox name path
   local -a applets=()
@@ -6104,7 +6159,7 @@ main() {
     exit 0
   fi
   preflight
-  assess_planned_effects
+  list_effects_to_confirm
   if is_dry_run; then
     show_steps
     exit 3
@@ -6118,8 +6173,8 @@ main() {
   advise "Done. Next: ${NEXT}"
 }
 
-# Prints a step's title and calls the step's function. A dry run prints the title and the step's possible changes
-# instead. A title may have further lines with details. A dry run then prints those lines in place of the changes.
+# Prints a step's title and calls the step's function. A dry run does not call the function, but lists the changes that
+# it may make. If the title has further lines with details, a dry run prints those lines instead of the changes.
 step() {
   local title line
   local -a plan
@@ -6135,8 +6190,8 @@ step() {
     for line in "${plan[@]}"; do print_dry_run_detail "    ${line}"; done
     if ((${#plan[@]} == 0)); then show_planned_changes "$*"; fi
   else
-    # Under recover.sh, drop the end of the title, from the word "If". That part describes an action that may not be
-    # needed. The step reports the action itself if it happens.
+    # Under recover.sh, cut the title off at the word "If". The rest describes an action that may not be needed, and
+    # the step prints its own message if it takes that action.
     if is_run_by_recover_sh; then line="${title%%If *}"; else line="${title}"; fi
     if [[ -n "${line}" ]]; then print_line "${line%. }"; fi
     for line in "${plan[@]}"; do info "  ${line}"; done
@@ -6167,8 +6222,8 @@ print_title() {
   fi
 }
 
-# Prints the title of the section of AUDIT.md that describes this script. Does so only under recover.sh, and only if the
-# previous script had a different title.
+# Prints the heading under which AUDIT.md, the review document, describes this script. The heading is printed only under
+# recover.sh, and only if the previous script had a different heading.
 print_review_section_title() {
   local last
   if ! is_run_by_recover_sh; then return 0; fi
@@ -6180,9 +6235,9 @@ print_review_section_title() {
 
 is_dry_run() { [[ -z "${OPTIONS[--apply]:-}" ]]; }
 
-# Lists this run's effects on each host and database, for the operator to confirm. The work is done by the script's own
-# describe_effects function, if it has one. That function also sets IRREVERSIBLE to what this run cannot undo.
-assess_planned_effects() {
+# Lists this run's effects on each host and database, for the operator to confirm. This calls the script's own
+# describe_effects function, if there is one. That function also sets IRREVERSIBLE to what this run cannot undo.
+list_effects_to_confirm() {
   if ! declare -F describe_effects >/dev/null || is_step_of_another_script; then return 0; fi
   if is_dry_run || has_operator_confirmed_script; then
     IRREVERSIBLE=''
@@ -6209,7 +6264,7 @@ move_log_to_disk() {
 }
 
 # Records the script's errors, its exit status and its number of changes as events.
-end_run() {
+log_end_of_run() {
   local status="$1"
   local changes errors
   changes=$(<"${CHANGE_COUNT_FILE}") errors=$(<"${ERROR_FILE}")
@@ -6230,7 +6285,7 @@ begin_run() {
   SHARED_SCRATCH="${SCRATCH}" # a background job replaces SCRATCH with a directory of its own
   # shellcheck disable=SC2034  # check.sh records no events
   LOG_FILE="${SCRATCH}/log" EVENT_QUEUE="${SCRATCH}/events"
-  ERROR_FILE="${SCRATCH}/errors" CHANGE_COUNT_FILE="${SCRATCH}/changes" # end_run reports their contents
+  ERROR_FILE="${SCRATCH}/errors" CHANGE_COUNT_FILE="${SCRATCH}/changes" # recorded as events on exit
   : >"${ERROR_FILE}"
   : >"${CHANGE_COUNT_FILE}"
   trap 'clean_up "$?"' EXIT
@@ -6241,7 +6296,7 @@ begin_run() {
 
   find_sudo_process
   start_heartbeat
-  SCRATCH="${PLAN_SCRATCH:-${SCRATCH}}" # a script that a phase has started shares that phase's directory
+  SCRATCH="${PLAN_SCRATCH:-${SCRATCH}}" # a child script of a phase shares the phase's temporary directory
   require_no_busybox
   if declare -F select_hosts >/dev/null; then select_hosts; fi
   LOG_NAME="${JOB}${TARGET:+:${TARGET}}@${HOST}"
@@ -6252,7 +6307,7 @@ begin_run() {
   load_new_addresses .
 }
 
-# Logs and runs a command that changes something. Its output is shown only if it fails.
+# Logs and runs a command that changes something. The command's output is shown only if it fails.
 run() {
   local running_command # the ERR trap prints this if the command fails
   printf -v running_command '%q ' "$@"
@@ -6272,7 +6327,7 @@ report_failed_command() {
     if ((status == 124)); then retry+=". It timed out: to wait longer, add --wait-factor $((4 * WAIT_FACTOR))"; fi
     die 1 "command failed with status ${status}: ${failed_command% }" "correct the cause, then ${retry}"
   fi
-  report_failed_read "${status}" "${line}"
+  exit_after_failed_query "${status}" "${line}"
 }
 
 # Handles Ctrl-C and SIGTERM: tells the operator how to continue, and exits.
@@ -6290,19 +6345,19 @@ clean_up() {
   trap '' TERM # a second signal would interrupt the cleanup
   set +e
   if ((status == 70)); then status=1; fi # die exits with 70 in place of 1
-  stop_jobs
+  stop_background_jobs
   for hook in "${EXIT_HOOKS[@]}"; do "${hook}" "${status}"; done
   for hook in "${SHARED_SCRATCH}"/exit-hook.*; do # hooks that subshells have registered
     if [[ -e "${hook}" ]]; then "${hook##*.}"; fi
   done
   stop_heartbeat
-  end_run "${status}"
+  log_end_of_run "${status}"
   rm -rf -- "${SHARED_SCRATCH:?}"
   exit "${status}"
 } 2>/dev/null
 
-# Locks the data directory and makes it the working directory. Child processes inherit the lock. So if the script is
-# killed, a tool that it left running still keeps a new run from starting.
+# Locks the data directory and makes it the working directory. Child processes inherit the lock. So even if this script
+# is killed, no new run can start until the programs that it started have exited.
 lock_and_enter_data_dir() {
   local directory
   directory=$(get_nearest_existing_directory "${DATA_DIR}")
@@ -6311,10 +6366,10 @@ lock_and_enter_data_dir() {
   if ! take_lock 10 "${LOCK_FD}"; then
     require_no_open_prompt
     die 75 'another recovery script, or a tool that it started, is running on this machine' \
-      "wait for it (fuser -v ${directory@Q} lists it), then run this script again"
+      "wait for that process to exit (fuser -v ${directory@Q} lists it), then run this script again"
   fi
   if [[ ! -d "${DATA_DIR}" ]]; then
-    mkdir -- "${SHARED_SCRATCH}/empty" # on a new machine, relative paths must not match any file
+    mkdir -- "${SHARED_SCRATCH}/empty" # no data directory yet: work in an empty one, where no file is found
     directory="${SHARED_SCRATCH}/empty"
   fi
   cd -P -- "${directory}"
@@ -6328,5 +6383,5 @@ SELF=$(readlink -f -- "$0")
 RUN_DIR=''            # this recovery's state directory, plan-recovery/PLAN-N; a preflight check sets it
 TARGET=''             # the host that the script acts on, if that is not this host
 EXIT_HOOKS=()         # functions that are called with the exit status
-declare -A OPTIONS=() # the command line, by flag
+declare -A OPTIONS=() # maps each given command-line flag to its value
 main "$@"

@@ -36,14 +36,14 @@
 # {a,b} stands for each of a and b, and ... stands for further arguments. $x and <x> are known only at run time.
 # Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   leave_old_cluster:
-#       docker kill <container>  (of control-plane_host-2)  [if its Control Plane is running]  @kill_containers:5
+#       docker kill <container>  (of control-plane_host-2)  [if its Control Plane is running]  @kill_control_plane_containers:5
 #       mv etcd $RUN_DIR/...  (into before/, overwriting nothing)  @set_aside:13
 #       write generated.config.json  (so that it joins through $RECOVERY_ETCD; the original is kept)  @point_config_at_recovery_host:10
-#       chown ... certificates  (an empty directory, for the Control Plane to fill)  [if the host has no certificates]  @make_credentials_synchronous:10
-#       write ./generated.config.json  (a placeholder, for the Control Plane to fill)  [if the host has no generated.config.json]  @make_credentials_synchronous:15
-#       chown ... generated.config.json  [if the host has no generated.config.json]  @make_credentials_synchronous:17
-#       chattr -R +S certificates generated.config.json  (so that a power cut cannot leave them empty)  @make_credentials_synchronous:20
-#   tag_own_image:
+#       chown ... certificates  (an empty directory, for the Control Plane to fill)  [if the host has no certificates]  @enable_sync_writes_for_credentials:10
+#       write ./generated.config.json  (a placeholder, for the Control Plane to fill)  [if the host has no generated.config.json]  @enable_sync_writes_for_credentials:15
+#       chown ... generated.config.json  [if the host has no generated.config.json]  @enable_sync_writes_for_credentials:17
+#       chattr -R +S certificates generated.config.json  (so that a power cut cannot leave them empty)  @enable_sync_writes_for_credentials:20
+#   tag_control_plane_image:
 #       docker tag <image> <its tag>  [if the image here has a digest, but no tag]  @tag_image:9
 #   report_unknown_databases:  [if a network partition has not been ruled out]
 #       etcdctl put plan-recovery/repairs/<instance> ...  @warn_of_unknown_instances:14
@@ -65,7 +65,7 @@
 #   update_all_patroni_addresses:  [rarely, if this host or the recovery host has moved]
 #       write <instance directory>/configs/patroni.yaml...  (with the new addresses; the original is kept)  @update_patroni_addresses:10
 #       docker stop <container>  (of that instance, if it is running)  @restart_running_instance:6
-#   start_member:
+#   start_and_rejoin_etcd:
 #       docker service update --replicas 1 ... --mount-add <start guard> control-plane_host-2  [rarely, if a rollback has scaled it down]  @start_returning_service:9
 #   restore_database_services:  [rarely, if this machine is a new Swarm node]
 #       POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)  @create_swarm_object:6
@@ -162,7 +162,7 @@ readonly -a CHANGES=(
   'leave_old_cluster|||  write ./generated.config.json  (a placeholder, for the Control Plane to fill)  [if the host has no generated.config.json]'
   'leave_old_cluster|||  chown ... generated.config.json  [if the host has no generated.config.json]'
   'leave_old_cluster|||  chattr -R +S certificates generated.config.json  (so that a power cut cannot leave them empty)'
-  'tag_own_image|||  docker tag <image> <its tag>  [if the image here has a digest, but no tag]'
+  'tag_control_plane_image|||  docker tag <image> <its tag>  [if the image here has a digest, but no tag]'
   'report_unknown_databases||  [if a network partition has not been ruled out]|  etcdctl put plan-recovery/repairs/<instance> ...'
   'join_swarm||  [rarely, if this machine is not in the Swarm of %{RECOVERY_HOST}]|  docker tag <image> <its tag>  [if the image here has a digest, but no tag]'
   'join_swarm||  [rarely, if this machine is not in the Swarm of %{RECOVERY_HOST}]|  docker node demote <this node>  [rarely, if this machine is in another Swarm, or has moved]'
@@ -176,7 +176,7 @@ readonly -a CHANGES=(
   'apply_new_address||  [rarely, if this host has moved]|  docker service update --env-add PGEDGE_<addresses>=<new address> ... control-plane_host-2'
   'update_all_patroni_addresses||  [rarely, if this host or the recovery host has moved]|  write <instance directory>/configs/patroni.yaml...  (with the new addresses; the original is kept)'
   'update_all_patroni_addresses||  [rarely, if this host or the recovery host has moved]|  docker stop <container>  (of that instance, if it is running)'
-  'start_member|||  docker service update --replicas 1 ... --mount-add <start guard> control-plane_host-2  [rarely, if a rollback has scaled it down]'
+  'start_and_rejoin_etcd|||  docker service update --replicas 1 ... --mount-add <start guard> control-plane_host-2  [rarely, if a rollback has scaled it down]'
   'restore_database_services||  [rarely, if this machine is a new Swarm node]|  POST http://localhost/{networks,services}/create  (on Docker'\''s socket, for each one that a database lacks)'
   'restore_database_services||  [rarely, if this machine is a new Swarm node]|  docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>'
   'move_dropped_instances_aside||  [rarely, if this host is back after its instances were dropped]|  mv <an old instance'\''s directory> <next to it>/.before-%{RECOVERY_ID}/...'
@@ -195,11 +195,11 @@ preflight() {
   require_quick_name_lookup "${ADDRESS}"
   require_commands 'etcdctl'
   require_api_certificates
-  require_credentials "${DATA_DIR}" "${REJOIN_ADVICE}"
+  require_own_etcd_credentials "${DATA_DIR}" "${REJOIN_ADVICE}"
   require_restored_cluster
   require_no_partial_rollback
   load_host_records
-  require_free_address
+  require_new_address_unused
   wait_for "${DEADLINE_ETCD}" 'the member list' "run triage.sh on ${RECOVERY_HOST}" \
     'voter|learner|absent' probe_etcd_member_role "${HOST}"
   MEMBERSHIP="${LAST_STATE}"
@@ -234,9 +234,9 @@ apply() {
   if has_own_address_changed; then step "6.1c Give ${SERVICE} the address ${ADDRESS}" apply_new_address; fi
   # Rarely: this host or the recovery host has moved
   if must_update_patroni_addresses; then step '6.1c Give the database instances here the new addresses' update_all_patroni_addresses; fi
-  step "6.1c Start ${SERVICE}, which joins through ${RECOVERY_ETCD}" start_member
+  step "6.1c Start ${SERVICE}, which joins through ${RECOVERY_ETCD}" start_and_rejoin_etcd
   step "6.1f Verify that ${HOST} is a healthy voting member" verify_rejoined_server
-  step '6.1f Tag the Control Plane image, if this host knows it only by digest' tag_own_image
+  step '6.1f Tag the Control Plane image, if this host knows it only by digest' tag_control_plane_image
   # Rarely: this machine is a new Swarm node
   if is_new_swarm_node || has_marker_file new-node; then
     step "6.1f Recreate the database services of ${HOST}" restore_database_services
@@ -262,6 +262,7 @@ describe_effects() {
   announce_returning_instances
 }
 
+# Exits with "already done" if this host has rejoined, and no step of this script is left.
 exit_if_already_rejoined() {
   # A missing .done marker file means that the previous run of this script was interrupted, so this run must finish it.
   if is_recovery_dir_current && ! compgen -G "${RUN_DIR}/*.done" >/dev/null; then return; fi
@@ -292,7 +293,7 @@ require_reattachable_host() {
 require_no_other_learner() {
   local learner
   if [[ "${MEMBERSHIP}" == 'learner' ]]; then return; fi
-  learner=$(get_members | awk '$3 == "learner" { print ($4 == "" ? $2 : $4) }')
+  learner=$(get_etcd_members | awk '$3 == "learner" { print ($4 == "" ? $2 : $4) }')
   if [[ -n "${learner}" ]]; then
     die 75 "another server is still joining: ${learner}" 'let bash recover.sh finish there, then run this script again'
   fi
@@ -307,6 +308,7 @@ report_old_cluster() {
   for host in ${hosts}; do report_split_brain "${host}"; done
 }
 
+# Pins this host's Control Plane service to this machine, which has joined the Swarm under a new node ID.
 pin_service_to_new_node() {
   create_recovery_dir
   create_marker_file new-node
@@ -331,13 +333,13 @@ leave_old_cluster() {
   copy_for_rollback generated.config.json
   set_aside etcd
   point_config_at_recovery_host
-  make_credentials_synchronous
+  enable_sync_writes_for_credentials
   remove_stale_learner "${HOST}"
 }
 
-# Edits generated.config.json so that the Control Plane rejoins through the recovery host. The etcd mode becomes
-# `client`, and the endpoint becomes the recovery host. When a server starts and finds that mode, it joins the cluster
-# with its existing credentials.
+# Edits generated.config.json so that the Control Plane rejoins through the recovery host. Sets the etcd mode to
+# `client`, with the recovery host as the endpoint. A server that finds this mode at startup joins the cluster with its
+# existing credentials.
 point_config_at_recovery_host() {
   jq -c --arg endpoint "${RECOVERY_ETCD}" '.etcd_mode = "client" | .etcd_client.endpoints = [$endpoint]' \
     generated.config.json >"${SCRATCH}/config"
@@ -350,7 +352,7 @@ point_config_at_recovery_host() {
 }
 
 # Starts this host's Control Plane, which then joins the restored etcd cluster. Exits if its API does not come up.
-start_member() {
+start_and_rejoin_etcd() {
   local problem
   create_recovery_dir
   allow_service_start
@@ -376,9 +378,10 @@ start_member() {
 
 # == changes.sh
 
-# Prints the changes that a step may make, with current addresses and values filled in. An empty argument means all
-# steps. Each row of CHANGES has the form FUNCTION|OPTION|CONDITIONS|CHANGE, where OPTION is a flag that the change
-# needs. For a single step, the conditions are left out, because a dry run shows a step only when they are met.
+# Prints the changes that this script may make, with current addresses and values filled in. Pass a step's command to
+# print only that step's changes, or '' to print all changes with their conditions. A dry run needs no conditions,
+# because it shows only the steps that would run.
+# Each row of CHANGES is FUNCTION|OPTION|CONDITIONS|CHANGE. A row with an OPTION is skipped unless that flag was given.
 show_planned_changes() {
   local step_command="$1"
   local row name flag conditions change
@@ -414,11 +417,11 @@ fill_in_variables() {
 }
 
 # == new-addresses.sh
-# A host has "moved" if its IP address differs from the inventory's. Each script begins by writing the new address into
-# its variables, so that other functions need not handle moves.
+# A host has "moved" if its IP address differs from the inventory's. Each script first writes the new addresses into its
+# variables, so that other functions need not handle moves.
 #
 # A script learns of moves from --address and --moved, from the API's list of hosts, and from plan-recovery/addresses.
-# Each script saves the moves that it knows of in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
+# Each script saves the known moves in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
 
 has_any_address_changed() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
 
@@ -463,7 +466,7 @@ create_recovery_dir() {
     suffix=$(openssl rand -hex 4)
     run mv -T -- "${RUN_DIR}" "${RUN_DIR}.earlier.${suffix}"
   fi
-  for directory in plan-recovery/*-*; do # the pattern skips snapshots/, which may be a hung mount
+  for directory in plan-recovery/*-*; do # avoids snapshots/, which may be a network mount that hangs
     if [[ "${directory}" != "${RUN_DIR}" && (-e "${directory}/id" || -d "${directory}/before") ]]; then
       run touch -- "${directory}/superseded"
     fi
@@ -478,6 +481,7 @@ allow_service_start() {
   run flush_to_disk plan-recovery/joined
 }
 
+# Removes the directory that the start guard requires, so that the guard blocks this host's Control Plane again.
 block_service_start() { run rm -df -- "plan-recovery/joined/${RECOVERY_ID}"; }
 
 # == decisions.sh
@@ -487,14 +491,14 @@ block_service_start() { run rm -df -- "plan-recovery/joined/${RECOVERY_ID}"; }
 # have to say so only once.
 # Rule: the map LOST_HOST_ACTION_OF has `replace` or `retire` for each permanently lost host.
 # - Every other host is expected to return.
-# - An option or an answer changes the decision only for the hosts that it names.
+# - A command-line option, or an answer at a prompt, changes the decision only for the hosts that it names.
 # - A decision is deleted when its host is back or has been removed, or when the recovery ends.
-# - A decision lets a promotion go on without that host, even with --yes. It never confirms the host's removal.
+# - Promotions do not wait for a permanently lost host, even with --yes. Its removal is still confirmed separately.
 # The map is saved in the etcd key plan-recovery/incident, or in RUN_DIR/fates while this host is still restoring etcd.
 
 # Loads the operator's decisions to replace or retire lost hosts into LOST_HOST_ACTION_OF. The argument is the value of
-# the etcd key plan-recovery/incident. An empty argument means "no decisions", so a caller must stop if it cannot read
-# that key.
+# the etcd key plan-recovery/incident. A caller that cannot read the key must stop, because an empty argument would be
+# taken as "no decisions".
 load_lost_host_decisions() {
   local record="$1"
   local entry entries=''
@@ -548,14 +552,14 @@ get_recovery_status_from_etcd() { etcdctl_timed get --print-value-only plan-reco
 # Prints running or stopped for this host's Control Plane.
 get_service_state() {
   local containers
-  containers=$(get_containers) || return
+  containers=$(get_control_plane_containers) || return
   if [[ -n "${containers}" ]]; then echo running; else echo stopped; fi
 }
 
 # Kills the Control Plane's containers, because it ignores SIGTERM without quorum. That is safe: etcd survives crashes.
-kill_containers() {
+kill_control_plane_containers() {
   local containers id
-  containers=$(get_containers)
+  containers=$(get_control_plane_containers)
   # Change: docker kill <container> (of ${SERVICE})
   for id in ${containers}; do run docker_once kill "${id}" || true; done # the container may have just exited
   wait_for "${DEADLINE_STOP}" "the container of ${SERVICE} to stop" 'run systemctl restart docker here' \
@@ -565,7 +569,7 @@ kill_containers() {
 # Stops the Control Plane of a server that has come back after the recovery. Killing its container is enough, and needs
 # no Swarm manager: the start guard (a bind mount of a missing directory) keeps Swarm from restarting it.
 # When: its Control Plane is running
-stop_returning_service() { kill_containers; }
+stop_returning_service() { kill_control_plane_containers; }
 
 # Starts the Control Plane of a server that has come back after the recovery, and waits until its API answers. The
 # caller must first create the directory that the service's start guard requires (see allow_service_start).
@@ -585,8 +589,8 @@ start_returning_service() {
   fi
 }
 
-# Exits with the error of a service's latest failed task. Returns if a task is running, or if the tasks cannot be
-# listed. Checks the two newest tasks, because the newest has no error yet during its restart delay.
+# Exits if a service's task has failed, and shows the task's error. Returns if a task is running, or if the tasks cannot
+# be listed. Looks at the two newest tasks, because the newest has no error while it waits out the restart delay.
 require_no_service_error() {
   local service="$1"
   local error
@@ -602,8 +606,8 @@ require_no_service_error() {
   fi
 }
 
-# Prints the state of a returning host's API, or why no container is running. The state "swarm error" is permanent. It
-# means that Docker has failed to rejoin the Swarm after --force-new-cluster on another manager, and has stopped trying.
+# Prints the state of a returning host's API. If the Control Plane is not running, prints `no container` or `swarm
+# error`. The latter is permanent: Docker has given up rejoining the Swarm after --force-new-cluster on another manager.
 probe_returning_service() {
   local service_state node_state
   service_state=$(get_service_state) || return
@@ -618,9 +622,9 @@ probe_returning_service() {
 # == swarm/docker.sh
 
 # Prints the IDs of the running containers of this host's Control Plane.
-get_containers() { docker_retry ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
+get_control_plane_containers() { docker_retry ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
 
-# Prints a service's replica count. It does not wait for the Swarm to find a leader.
+# Prints a Swarm service's replica count. Gives up after 3 s, rather than wait for the Swarm to find a leader.
 probe_replicas() {
   local service="$1"
   with_timeout 3 'docker' service inspect "${service}" | jq -ne 'input[0].Spec.Mode.Replicated.Replicas | numbers'
@@ -629,7 +633,7 @@ probe_replicas() {
 # ==== 5. State ========================================================================================================
 
 # == set-aside.sh
-# A recovery deletes no data. Whatever it replaces is moved to RUN_DIR/before, from where a rollback can put it back.
+# A recovery deletes no data. It moves the old files into the directory RUN_DIR/before, so a rollback can put them back.
 
 # Moves files or directories from the data directory into RUN_DIR/before. Nothing there is overwritten: if an earlier
 # attempt has already used the name, the file goes to RUN_DIR/attempt-N instead.
@@ -657,6 +661,7 @@ copy_for_rollback() {
   done
 }
 
+# Copies a file or directory so that the copy appears complete or not at all, even across a power cut.
 copy_atomically() {
   local source="$1" target="$2"
   run rm -rf -- "${RUN_DIR:?}/copying"
@@ -681,7 +686,7 @@ copy_atomically() {
 # writes them, even if no script is running on this host then. New files in certificates/ inherit the attribute.
 # generated.config.json must exist to get the attribute, so an empty placeholder is created. The Control Plane treats
 # the placeholder like a missing file, and overwrites it in place, which keeps the attribute.
-make_credentials_synchronous() {
+enable_sync_writes_for_credentials() {
   local owner="${OWNER/#reference/--reference=.}"
   # When: the host has no certificates
   if [[ ! -e certificates ]]; then
@@ -702,8 +707,8 @@ make_credentials_synchronous() {
   fi
 }
 
-# Tells the operator of a client host to run sync after the join. A script on the recovery host joins a client host, and
-# cannot flush that host's disk. A server needs no such advice, because its own join script flushes the disk.
+# Tells the operator to run sync on a client host once it has joined. The script that adds a client host runs on the
+# recovery host, and so cannot flush the client's disk. A server's join script runs locally and flushes the disk itself.
 advise_flushing_credentials() {
   if is_one_of "${HOST}" "${SERVERS[@]}"; then return 0; fi
   warn "chattr +S does not work in ${DATA_DIR}. As soon as ${HOST} has joined, run sync here, or a power cut may empty its credentials"
@@ -744,8 +749,8 @@ report_fault_tolerance() {
   advise "${state}"
   record_event voters text="${state}"
   add_to_summary "Cluster: ${state}"
-  # Under recover.sh, only the final verification warns about two voting members. Before then, two are normal, because
-  # recover.sh adds the servers one at a time.
+  # recover.sh adds the servers one at a time, so having two voting members is normal for a while. Under recover.sh,
+  # the warning therefore waits until the final verification.
   if ((count == 2)) && { ! is_run_by_recover_sh || [[ "${JOB}" == 'verify' ]]; }; then
     warn 'with two voting members, stopping either loses quorum. Add a third as soon as you can'
   fi
@@ -812,9 +817,9 @@ wait_for_healthy_hosts() {
   fi
 }
 
-# Prints `healthy` if all the given hosts are healthy, and otherwise the first problem. The API lists a dead host as
-# healthy for another 30 s. So each host must also have sent a heartbeat since the given Unix time, or answer on its own
-# API.
+# Prints `healthy` if all the given hosts are healthy, and otherwise the first problem. The API's word is not enough,
+# because it lists a dead host as healthy for another 30 s. So each host must also answer on its own API, or have sent a
+# heartbeat after the Unix time in the first argument.
 probe_health_of_hosts() {
   local since="$1"
   local statuses
@@ -822,7 +827,7 @@ probe_health_of_hosts() {
   query_each_in_parallel "${*:2}" probe_host_health "${since}" "${statuses}" | print_first_unhealthy_status
 }
 
-# Prints `healthy`, or the problem of one host (see probe_health_of_hosts).
+# Prints `healthy` if the API lists a host as healthy and the host shows signs of life. Otherwise prints the problem.
 probe_host_health() {
   local since="$1" statuses="$2" host="$3"
   local entry state updated_at reported api_state
@@ -864,10 +869,10 @@ probe_control_plane_image() {
   if [[ -n "${id}" ]]; then docker_once inspect --format '{{.Config.Image}}' "${id}"; fi
 }
 
-# Tags the Control Plane's image on this machine, so that its service can start without a registry. Such a service asks
-# for NAME:TAG, but Docker knows an image that Swarm has pulled only by its digest. A failure only causes a warning,
-# because most hosts have a registry.
-tag_own_image() {
+# Tags the Control Plane's image on this machine, so that its service can start without a registry. The service then
+# asks for NAME:TAG, but Swarm's pull has left the image with only a digest. A failure only causes a warning, because
+# most hosts have a registry.
+tag_control_plane_image() {
   local image
   if image=$(retry_once probe_control_plane_image); then
     tag_image "${image}"
@@ -881,7 +886,7 @@ tag_own_image() {
 tag_image() {
   local image="$1" tag="${1%@*}"
   local pinned_id tagged_id
-  if [[ "${image}" != *@* ]] || ! has_tag "${image}" || ! has_image "${image}"; then return 0; fi
+  if [[ "${image}" != *@* ]] || ! has_image_tag "${image}" || ! has_image "${image}"; then return 0; fi
   if ! has_image "${tag}"; then
     # When: the image here has a digest, but no tag
     # Change: docker tag <image> <its tag>
@@ -904,7 +909,7 @@ tag_image() {
 # == swarm/registry.sh
 
 # Succeeds if an image reference has a tag. A colon before the last slash belongs to the registry's port.
-has_tag() {
+has_image_tag() {
   local name="${1%@*}"
   [[ "${name##*/}" == *:* ]]
 }
@@ -920,7 +925,7 @@ has_tag() {
 # the etcd key plan-recovery/cleared/HOST. Removing the host's instances again deletes that key.
 # Reason: a node that started on old data would lack every change made since it was dropped.
 
-# Prints the work that is left in setting aside the data of this host's dropped instances, or nothing:
+# Prints nothing once this host has set aside the data of its dropped instances. Until then, prints:
 #   - on the recovery host, the directories to move
 #   - on any other host, the databases that are waiting for this host to confirm the move in etcd
 # The recovery host need not confirm anything, because the script that re-adds instances runs there and sees the disk.
@@ -965,10 +970,10 @@ read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
 
 die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
 
-# Prints these scripts' own etcd keys, Patroni's keys and the Control Plane's instances as one JSON object, or exits.
-# All are read at the same etcd revision. Any arguments are further key prefixes to read. See jq_decode_records.
-# The first attempt uses KEY_ROOT, the prefix of the Control Plane's keys, or else no prefix, which is the usual case.
-# Looking the prefix up takes another etcd login, so that is done only if the first attempt fails.
+# Prints one JSON object with this bundle's etcd keys, Patroni's keys and the Control Plane's instances, or exits. All
+# are read at the same etcd revision. Any arguments are further key prefixes to read. See jq_decode_records. Looking up
+# the Control Plane's key prefix takes another etcd login. So the first attempt assumes KEY_ROOT, which is usually
+# empty, and the prefix is looked up only if that attempt fails.
 # shellcheck disable=SC2120  # most callers need no further prefix
 read_etcd_database_state() {
   local records root
@@ -1059,8 +1064,9 @@ die_database_unreadable() {
 
 # == list-dropped-directories.jq
 
-# Selects the directories of database $id's dropped instances from $directories. Reads the database's stored spec. An
-# instance is dropped if the spec no longer places its node on $host. Each directory is named DATABASE-NODE-HASH.
+# Prints each directory in $directories that belongs to a dropped instance of database $id. Reads the database's
+# stored spec. An instance is dropped if the spec no longer places its node on $host. Each directory is named
+# DATABASE-NODE-HASH.
 jq_list_dropped_directories() {
   jq '
     [.nodes[]? | select(IN(.host_ids[]; $host)).name] as $kept
@@ -1076,7 +1082,7 @@ jq_list_dropped_directories() {
 # data can be that old if it came from a backup, or from a server that a network partition had cut off. These functions
 # delete nothing.
 
-# Prints a phrase for messages that says when the old cluster made the changes that the restored etcd data lacks.
+# Prints a phrase for warnings, such as "after the backup". It says when the changes were made that the restore missed.
 describe_time_of_missed_changes() {
   if has_marker_file from-backup; then echo 'after the backup'; else echo "while ${RECOVERY_HOST} was cut off"; fi
 }
@@ -1113,15 +1119,16 @@ warn_of_unknown_instances() {
   if [[ -z "${unknown}" ]]; then return 0; fi
   when=$(describe_time_of_missed_changes)
   while read -r scope instance; do
-    warning="${instance} on ${HOST} was added ${when}, and may have been the primary of ${scope}: keep a copy of its \
-data before you add it again, which rewinds it"
+    warning="${instance} on ${HOST} was added ${when}, and may have been the primary of ${scope}. Keep a copy of its \
+data, because adding the instance again rewinds it"
     # Change: etcdctl put plan-recovery/repairs/<instance> ...
     run etcdctl_timed put "plan-recovery/repairs/${scope%:*}/${instance}" "${warning}" </dev/null
     warn "${warning}"
   done <<<"${unknown}"
 }
 
-# Prints the end of a warning about a deployed database that the restored etcd data lacks, with advice to adopt it.
+# Prints the second half of a warning: a database is deployed, but missing from the restored etcd data. The text also
+# says how to make the Control Plane adopt that database.
 describe_unknown_database() {
   local database="$1"
   local when stop_advice
@@ -1179,7 +1186,7 @@ describe_how_to_stop_instances() {
 # State in plan-recovery/, on disk or in etcd: holds, promotions, stopped
 
 # == promote-script.sh
-# Only the promote script promotes replicas. Other scripts start it through these functions, if it may have work to do.
+# These functions run promote.sh if it may have work to do. No other script promotes a replica.
 
 # Runs the promote script if a node is held, an instance is quarantined, or a promotion is unfinished. This host's files
 # are checked first, because that is faster than asking etcd, and a held node accepts no writes while it waits.
@@ -1209,7 +1216,7 @@ run_promote_script() {
 require_expected_host_and_tools() {
   require_commands jq curl openssl getent ip
   require_base_tools
-  require_service_manager
+  require_orchestrator_installed
   require_host_address
   require_machine_id
 }
@@ -1226,8 +1233,8 @@ require_host_address() {
   require_hairpin_nat
 }
 
-# Exits if /etc/machine-id differs from the inventory's ID for this host. A replacement machine has a different ID, so a
-# machine without credentials is not checked. Once it has joined, the ID saved by record_machine_id is accepted too.
+# Exits if /etc/machine-id differs from the inventory's ID for this host. There are two exceptions, both for replacement
+# machines. A machine without credentials is not checked, and the ID saved by record_machine_id is accepted too.
 require_machine_id() {
   local actual='missing' recorded='none'
   if [[ -z "${MACHINE_ID}" ]] || ! has_generated_config .; then return; fi
@@ -1242,7 +1249,7 @@ require_machine_id() {
 # == swarm/service.sh
 
 # Exits if Docker, which runs the Control Plane, is not installed.
-require_service_manager() { require_commands 'docker'; }
+require_orchestrator_installed() { require_commands 'docker'; }
 
 # Exits unless the Control Plane's service has the inventory's data directory and ports. With the wrong ports, a healthy
 # cluster would look lost. With the wrong directory, the scripts could restore an outdated copy of the data.
@@ -1261,6 +1268,7 @@ require_service_matches_inventory() {
 # Prints "docker service inspect" for this host's Control Plane, without waiting for the Swarm to find a leader.
 probe_own_service() { with_timeout 3 'docker' service inspect "${SERVICE}"; } 2>/dev/null
 
+# Exits unless a container has the inventory's data directory and ports. The argument is its JSON from "docker inspect".
 require_container_matches_inventory() {
   local container="$1"
   local sources environment config
@@ -1362,15 +1370,15 @@ is_own_address() {
   return 1
 }
 
-# Prints how to declare that an address reaches this machine through NAT.
+# Prints advice for an operator whose machine is behind NAT: add its address to /etc/plan-nat-addresses.
 print_nat_advice() {
   local address="$1"
   echo "If a router translates ${address} to this machine (NAT): echo ${address} | tee -a /etc/plan-nat-addresses"
 }
 
 # Exits unless this machine can connect to its own translated address (hairpin NAT). The scripts reach this host's API
-# and etcd at that address, but not every router allows it. A refused connection is accepted if the API's port is closed
-# on loopback too, because the Control Plane is then simply stopped.
+# and etcd at that address, but not every router supports such connections. A refused connection passes if the API's
+# port is closed on loopback too, because the Control Plane is then simply stopped.
 require_hairpin_nat() {
   local port
   port=$(probe_port "${API_URL}")
@@ -1386,7 +1394,7 @@ require_hairpin_nat() {
 
 # Exits unless Docker's data directory is writable, and the clock is within the validity of the Swarm certificate. With
 # the argument `force-new-cluster`, an expired certificate may pass, because forcing a new Swarm cluster renews it. The
-# directory is read from daemon.json, because "docker info" needs a running Docker, and takes 20 s without a leader.
+# path is read from daemon.json, because "docker info" needs a running Docker, and takes 20 s without a leader.
 require_usable_machine() {
   local purpose="${1:-}"
   local docker_root='' certificate
@@ -1403,9 +1411,9 @@ require_usable_machine() {
     'if the time is wrong, set the clock (timedatectl), run systemctl restart docker, then run this script again. If the clock is right, do not restart Docker: see errors.md'
 }
 
-# Succeeds if the Swarm certificate has expired, but "docker swarm init --force-new-cluster" can still renew it. (A
-# Swarm without a leader renews no certificates itself.) That command needs this manager to be still running, because
-# Docker cannot restart a manager whose certificate has expired.
+# Succeeds if the Swarm certificate has expired, but "docker swarm init --force-new-cluster" can still renew it. That
+# works only while this manager is still running, because Docker cannot restart a manager with an expired certificate. A
+# Swarm without a leader does not renew certificates by itself.
 can_renew_expired_swarm_cert() {
   local certificate="$1"
   local end now DOCKER_INFO
@@ -1480,8 +1488,8 @@ require_writable_directory() {
 # == swarm/docker.sh
 
 # Runs a Docker command, and retries it on failure, because a Swarm is unreliable for a minute after it loses managers.
-# A command that has taken effect despite its error is not repeated. Permanent errors end the script. They are
-# recognized by their text, because Docker has no separate exit status for them.
+# A command is not repeated if it has taken effect despite its error. A permanent error, such as "not found", ends the
+# script. Such errors are recognized by their text, because Docker has no separate exit status for them.
 docker_retry() {
   local error_file="${SCRATCH}/docker-error.${BASHPID}" limit="${DEADLINE_SWARM}"
   local output error deadline now spec_before LAST_STATE reported=''
@@ -1540,12 +1548,13 @@ get_latest_container() {
 # == swarm/repetition.sh
 # Decides whether to retry a Docker command after a timeout, when the command may have taken effect anyway. Most
 # commands are safe to repeat. The exceptions are:
-# - service update: a second --force restarts the service again, and a second --constraint-add adds a duplicate. After a
-#   second --mount-add, Swarm never schedules the task that is waiting for a lost server.
-# - swarm leave, node update --label-rm, service create and service rm, which fail the second time.
+# - service update --force, which would restart the service again
+# - service update --constraint-add, which would add a duplicate
+# - service update --mount-add, after which a lost server's service would never start when the server returns
+# - swarm leave, node update --label-rm, service create and service rm, which fail the second time
 
-# Prints a service's spec before an update that must not run twice. After a timeout, a changed spec shows that the
-# update has taken effect. For any other Docker command, prints nothing.
+# Prints a service's current spec if the arguments are a "docker service update" that must not run twice. Otherwise
+# prints nothing. If the update times out, the caller compares the specs to learn whether it has taken effect.
 get_spec_before_update() {
   local unrepeatable='^service update (.* )?--(force|constraint-add|mount-add) '
   if [[ "$*" =~ ${unrepeatable} ]]; then
@@ -1613,7 +1622,7 @@ api_query() {
   local body result status=0
   body=$(api_get "${path}") || return
   result=$(jq "${jq_arguments[@]}" <<<"${body}" 2>&1) || status=$?
-  if ! has_expected_outcome '^[25] .*(jq: error \(at|parse error)|^1 .*(null|false)$|^4 $' "${status}" "${result}"; then
+  if ! has_valid_answer '^[25] .*(jq: error \(at|parse error)|^1 .*(null|false)$|^4 $' "${status}" "${result}"; then
     if ((status > 128)); then return "${status}"; fi
     printf '%s\n' "${result}" >&2
     return 1
@@ -1685,13 +1694,15 @@ require_synchronized_clock() {
   local header remote_time local_time skew
   header=$(api_request 5 -o /dev/null -D - "${RECOVERY_API}/v1/version" | sed -n 's/\r$//; s/^[Dd]ate: //p') \
     || header=''
-  if [[ -z "${header}" ]]; then die 75 "could not read the time at ${RECOVERY_API}" 'run this script again in a minute'; fi
+  if [[ -z "${header}" ]]; then
+    die 75 "could not compare clocks: no time from the API at ${RECOVERY_API}" 'run this script again in a minute'
+  fi
   remote_time=$(date -d "${header}" +%s)
   local_time=$(date +%s)
   skew=$((remote_time - local_time))
   if ((${skew#-} > 15)); then
     die 78 "the clocks of ${HOST} and ${RECOVERY_HOST} differ by ${skew#-} s" \
-      'synchronize them, then run this script again'
+      'synchronize the two clocks, then run this script again'
   fi
 }
 
@@ -1700,7 +1711,7 @@ require_api_certificates() {
   local argument
   for argument in "${API_TLS[@]}"; do
     if [[ "${argument}" == /* && ! -s "${argument}" && ! -s "${SCRATCH}/backup/files${argument}" ]]; then
-      die 78 "${argument}, which is needed to call the API, is missing" 'copy it to this machine'
+      die 78 "${argument}, which is needed to call the API, is missing" 'copy that file to this machine'
     fi
   done
 }
@@ -1711,12 +1722,12 @@ require_api_certificates() {
 
 # Exits unless the etcd credentials in the data directory, or in an extracted backup, are this host's own. Exports the
 # credentials for etcdctl.
-require_credentials() {
+require_own_etcd_credentials() {
   local directory="$1" fix="$2"
   local damage
   damage=$(describe_damaged_credentials "${directory}")
   if [[ -n "${damage}" ]]; then
-    require_ca_certificate "${directory}"
+    require_intact_ca_certificate "${directory}"
     die 78 "${damage}" "${fix}"
   elif ! load_credentials "${directory}"; then
     die 78 "${directory}/generated.config.json is missing or has no etcd credentials" "${fix}"
@@ -1727,8 +1738,8 @@ require_credentials() {
   fi
 }
 
-# Prints an error message that names the empty or truncated credential files in a data directory, or nothing. The
-# Control Plane does not fsync these files, so a power cut soon after a join can damage them.
+# Prints an error message if any credential file in a data directory is empty or truncated. The Control Plane does not
+# fsync these files, so a power cut soon after the host has joined can damage them.
 describe_damaged_credentials() {
   local directory="$1"
   local damaged
@@ -1737,8 +1748,8 @@ describe_damaged_credentials() {
   echo "the credentials in ${directory} are empty or incomplete (${damaged}), so the Control Plane cannot start here. A power cut soon after a join can cause this"
 }
 
-# Exits if ca.crt is the only damaged credential file. The fix is simple then, because any other host has the same file.
-require_ca_certificate() {
+# Exits if ca.crt is the only damaged credential file. That case has a simple fix: copy the file from any other host.
+require_intact_ca_certificate() {
   local directory="$1"
   local damaged
   damaged=$(list_damaged_credential_files "${directory}")
@@ -1748,6 +1759,7 @@ require_ca_certificate() {
   fi
 }
 
+# Prints the names of the empty or truncated credential files in a data directory, separated by commas.
 list_damaged_credential_files() {
   local directory="$1"
   local file damaged=''
@@ -1793,6 +1805,7 @@ has_marker_file() {
   [[ -e "${RUN_DIR}/${name}" ]]
 }
 
+# Tells the operator that this script has nothing left to do, and exits with status 0.
 exit_already_done() {
   if [[ -n "${PLAN_SCRATCH:-}" ]]; then exit 0; fi # the calling phase prints the message
   if is_run_by_recover_sh; then info 'Already done'; else info "Already done. Next: ${NEXT}"; fi
@@ -1800,8 +1813,8 @@ exit_already_done() {
 }
 
 # Succeeds if this bundle may continue the recovery with the given ID. The recovery must have begun on RECOVERY_HOST,
-# with this bundle or with a bundle that differs only in its timeouts. Such bundles have different IDs (PLAN), but share
-# the digest PLAN_FAMILY, which is part of each new recovery ID.
+# with this bundle or with a bundle that differs only in its timeouts. Changing a timeout changes a bundle's ID (PLAN),
+# but not its digest PLAN_FAMILY. So each new recovery ID includes that digest.
 is_recovery_of_this_bundle() {
   local recovery_id="$1"
   [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ ]] \
@@ -1821,8 +1834,8 @@ is_recovery_dir_current() {
 }
 
 # Succeeds if the start guard lets this host's Control Plane start. The guard requires the directory joined/RECOVERY_ID,
-# which a server with old etcd data lacks. The directory is outside RUN_DIR, so that the service can still start after
-# someone deletes RUN_DIR to free space.
+# which a server with old etcd data lacks. That directory is outside RUN_DIR, so that deleting RUN_DIR to free space
+# does not block the Control Plane.
 is_service_start_allowed() { [[ -d "plan-recovery/joined/${RECOVERY_ID}" ]]; }
 
 # Prints the ID of the recovery that restored this cluster, which is stored in the etcd key plan-recovery.
@@ -1835,7 +1848,7 @@ require_restored_cluster() {
   export ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}"
   if ! is_listening "${RECOVERY_ETCD}"; then die 75 "etcd at ${RECOVERY_ETCD} does not answer" "${finish}"; fi
   if ! { RECOVERY_ID=$(get_recovery_id_from_etcd); } 2>"${SCRATCH}/error"; then
-    require_accepted_login "$(<"${SCRATCH}/error")"
+    require_no_login_or_tls_error "$(<"${SCRATCH}/error")"
     die 75 "etcd at ${RECOVERY_ETCD} does not answer" "run this script again in a minute, or ${finish}"
   fi
   if ! is_recovery_of_this_bundle "${RECOVERY_ID}"; then
@@ -1847,7 +1860,7 @@ require_restored_cluster() {
 }
 
 # Exits with specific advice if an error from etcdctl shows a rejected password or a failed TLS handshake.
-require_accepted_login() {
+require_no_login_or_tls_error() {
   local error="$1"
   if is_login_denied "${error}"; then
     die 78 "the cluster rejects ${HOST}'s password: authentication failed" "${REJOIN_ADVICE}"
@@ -1873,7 +1886,7 @@ require_matching_recovery_number() {
 etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
 
 # Runs etcdctl with a timeout in seconds. On failure, saves etcdctl's arguments and the calling line numbers in a file.
-# report_failed_read uses that file to name the failed request.
+# exit_after_failed_query uses that file to name the failed request.
 etcdctl_within() {
   local seconds="$1"
   local limit status=0
@@ -1896,18 +1909,18 @@ add_time_for_name_lookup() {
 
 # Prints ID, PEER_URL, `voter` or `learner`, and NAME for each etcd member. A member that has never started has no name,
 # and is listed as a learner. This parses etcdctl's text output rather than JSON, because jq rounds 64-bit IDs.
-get_members() {
+get_etcd_members() {
   etcdctl_timed member list \
     | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
 }
 
 # Prints the names of etcd's voting members.
-get_voters() { get_members | awk '$3 == "voter" { print $4 }' | sort; }
+get_voters() { get_etcd_members | awk '$3 == "voter" { print $4 }' | sort; }
 
-# Prints the etcd members that have a server's name or peer URL, in the format of get_members.
+# Prints the etcd members that have a server's name or peer URL, in the format of get_etcd_members.
 get_etcd_members_of_host() {
   local host="$1"
-  get_members | awk -v name="${host}" -v url="${PEER_URL_OF["${host}"]}" \
+  get_etcd_members | awk -v name="${host}" -v url="${PEER_URL_OF["${host}"]}" \
     '$4 == name "" || index("," $2 ",", "," url ",")'
 }
 
@@ -1932,11 +1945,11 @@ is_login_denied() {
 # ==== 5. State ========================================================================================================
 
 # == progress.sh
-# Works out how far a recovery has come on this host, from the marker files in its directory. Several files can each
-# prove that a stage was reached, so deleting one by accident does not repeat the stage. The file names of earlier
-# releases are recognized too.
+# Works out how far a recovery has come on this host, from the marker files in the recovery's directory. Any one of
+# several files proves that a stage was reached. So a stage is not repeated if someone deletes a file by accident. The
+# file names of earlier releases are recognized too.
 
-# Succeeds if any of the given jobs (kinds of script, such as `verify`) has finished in a recovery's directory.
+# Succeeds if a recovery's directory shows that any of the given jobs has finished. A job is a script, such as `verify`.
 has_finished_job() {
   local directory="$1" job
   for job in "${@:2}"; do
@@ -2002,9 +2015,9 @@ get_recovery_stage() {
   fi
 }
 
-# Succeeds if phase 4 has allowed the Control Plane to start on this host, by creating the start guard's directory,
-# joined/RECOVERY_ID. Rejoining hosts create that directory too. So this also requires the file `source`, which only the
-# recovery host has.
+# Succeeds if phase 4 has allowed the Control Plane to start on this host. Phase 4 does so by creating the directory
+# joined/RECOVERY_ID for the start guard. Hosts that rejoin create that directory too. So this function also looks for
+# the marker file `source`, which only the recovery host has.
 has_allowed_restored_etcd_start() {
   local directory="$1"
   [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
@@ -2024,8 +2037,8 @@ is_recovery_abandoned() { is_recovery_in_state rolling-back rolled-back supersed
 
 # == new-addresses.sh
 
-# Updates the address variables of hosts whose IP address has changed. The changes saved in plan-recovery/addresses
-# apply first, then --moved and --address. The arguments are the data directories in which to look for that file.
+# Updates the address variables of hosts whose IP address has changed. Reads the file plan-recovery/addresses, and then
+# the options --moved and --address, which override it. The arguments are the data directories that may have that file.
 load_new_addresses() {
   local directory host former address move
   local moves="${OPTIONS[--moved]:-}"
@@ -2033,7 +2046,7 @@ load_new_addresses() {
   for directory in "$@"; do
     if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
     while read -r host former address; do
-      # Skip a saved change if the inventory no longer has the former address: this bundle was compiled after the move.
+      # Skip a saved move if the inventory lacks the former address, because the bundle was then compiled after it.
       if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then set_host_address "${host}" "${address}"; fi
     done <"${directory}/plan-recovery/addresses"
     break
@@ -2127,8 +2140,8 @@ has_moved() {
   [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
 }
 
-# Succeeds if this host's certificates and configuration may contain an old IP address: the host has moved, or --address
-# was given. --address counts even if it matches the inventory, which may be newer than those files.
+# Succeeds if this host has moved, or --address was given. Its certificates and configuration may then have an old IP
+# address. --address counts even if it matches the inventory, because the inventory may be newer than those files.
 has_own_address_changed() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
 
 # Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host whose IP address differs from the one in the inventory.
@@ -2143,9 +2156,9 @@ list_address_changes() {
 
 # == relocation.sh
 
-# Exits unless this host's new address, if it has moved, belongs to no other host. Another host may have moved to that
-# address, or may have joined the cluster with it.
-require_free_address() {
+# Exits unless this host's new address, if it has one, is not in use by another host. Another host may have moved to
+# that address, or may have joined the cluster with it.
+require_new_address_unused() {
   local owner
   if ! has_moved "${HOST}"; then return 0; fi
   owner=$(jq -r --arg host "${HOST}" --arg address "${ADDRESS}" \
@@ -2187,7 +2200,7 @@ is_original_etcd_moved_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
 
 # == old-cluster.sh
 # The old cluster can run without this host: behind a network partition, or when its servers boot again. Patroni may
-# then promote a replica there, which this host's etcd data knows nothing about.
+# then promote a replica there, and this host's etcd data would not show that promotion.
 
 # Detects split brain, by probing the servers outside the restored cluster. The arguments are the restored cluster's
 # voting members and a connection timeout. Prints `HOST serving` for a server that has a leader, and so runs the old
@@ -2218,15 +2231,15 @@ select_servers_in_state() {
 
 # == members.sh
 
-# Calls one of etcd's HTTP endpoints. They work without quorum, because they need only a client certificate. etcdctl
-# would need a login, which etcd cannot accept without quorum.
+# Calls one of etcd's HTTP endpoints. These work without quorum, because they need only a client certificate. etcdctl
+# does not, because it must log in, and a login needs quorum.
 etcd_http_request() {
   local seconds="$1"
   http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
 }
 
 # Asks the etcd member at a client URL whether it has a leader. Prints yes, no, or silent if there is no usable answer.
-probe_leader() {
+probe_etcd_has_leader() {
   local client_url="$1"
   local health
   health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") \
@@ -2254,9 +2267,9 @@ get_revision_from_metrics() {
     | awk '$1 == "etcd_debugging_mvcc_current_revision" { printf "%.0f\n", $2; found = 1 } END { exit !found }'
 }
 
-# Prints an etcd member's revision, read from its peer port. This works even if the client port does not answer yet: a
-# member serves clients only after it has first had a leader.
-get_revision_from_peer() {
+# Prints an etcd member's revision, read from its peer port. This works even if the member has had no leader since it
+# started. Its client port does not answer in that state.
+get_revision_from_peer_port() {
   local peer_url="$1"
   etcd_http_request "${DEADLINE_ETCD}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
     | jq -ne 'input.header.revision | numbers' 2>/dev/null
@@ -2292,14 +2305,14 @@ probe_server() {
 probe_server_at_urls() {
   local api_url="$1" client_url="$2" peer_url="$3"
   local has_leader api_state='silent' voters revision
-  has_leader=$(probe_leader "${client_url}") || return
+  has_leader=$(probe_etcd_has_leader "${client_url}") || return
   if [[ "${has_leader}" == 'silent' ]]; then api_state=$(probe_api "${api_url}" 2) || return; fi
 
   if [[ "${has_leader}" == 'yes' || "${api_state}" == 'serving' ]]; then
     echo serving
   elif voters=$(get_known_voters "${peer_url}"); then
     if [[ "${has_leader}" == 'silent' ]] || ! revision=$(get_revision_from_metrics "${client_url}"); then
-      revision=$(retry_once get_revision_from_peer "${peer_url}") || revision='unknown'
+      revision=$(retry_once get_revision_from_peer_port "${peer_url}") || revision='unknown'
     fi
     echo "running ${revision} ${voters} ${has_leader}"
   else
@@ -2323,16 +2336,19 @@ describe_server() {
 # `HOST unknown` if it may have one.
 jq_find_old_cluster() {
   jq '
-    # The rule that decides whether quorum is lost, for phases 1 to 4 and triage.sh. Tests make watch.sh agree.
+    # The rule that decides whether quorum is lost, for phases 1 to 4 and triage.sh.
+    # watch.sh has its own version of the rule, and tests check that the two agree.
     # The input lists every server as {id, state, voters}. `state` is a result of probe_server, or `startable` for a
     # stopped member with intact data. `voters` is the list of voting members that the server reports, or null.
 
     def quorum_size: length / 2 | floor + 1;
+    # Returns the IDs of the servers that are in any of the given states.
     def ids_in(states): map(select(.state | IN(states)).id);
 
     # Returns each server'\''s list of voting members, because the servers can disagree. If no server reports a list,
     # returns the inventory'\''s servers as the only list.
     def reported_voter_lists: [.[].voters | values] as $lists | if $lists == [] then [map(.id)] else $lists end;
+    # Returns the voting members that are not in the inventory.
     def list_unknown_voters: (reported_voter_lists | add | unique) - map(.id) - ["(unstarted)"];
 
     # Counts the voting members that can run. Servers may report different member lists, and quorum is lost only
@@ -2364,8 +2380,8 @@ jq_find_old_cluster() {
 
     # Lists the servers outside $cluster that have their own leader (`serving`), or may have one (`unknown`). A
     # server is outside if its cluster ID differs, or if $cluster.members lacks its name. The ID alone is not
-    # enough, because etcd keeps it on --force-new-cluster. A server that answers only on its peer port may be
-    # just slow. So it counts as `unknown` if most of its voting members are up.
+    # enough, because etcd keeps it on --force-new-cluster. A server that answers only on its peer port may have a
+    # leader and just be slow. So it counts as `unknown` if a majority of its voting members is up.
     def find_other_cluster($cluster):
       map(select((.clusterId and $cluster.clusterId and .clusterId != $cluster.clusterId)
         or ($cluster.members and (.id | IN($cluster.members[]) | not))))
@@ -2448,7 +2464,7 @@ assess_swarm_membership() {
 
 # Prints whether this machine is in the recovery host's Swarm: `member NODE_ID`, `foreign` (another Swarm), `none`, or
 # Docker's own state if that is unclear. Compares node IDs, because Swarm and etcd may use different addresses.
-# While Docker reconnects, its list of managers may lack the recovery host, so that alone never counts as `foreign`.
+# A list of managers without the recovery host does not prove `foreign`, because Docker may still be reconnecting.
 probe_swarm_membership() {
   local fields node_state node manager known_managers
   DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>/dev/null) || return
@@ -2491,8 +2507,8 @@ has_foreign_swarm_certificate() {
 get_swarm_id() { openssl x509 -noout -subject -nameopt multiline | sed -n 's/^ *organizationName *= *//p'; }
 
 # Sets SWARM_TOKEN from --swarm-token-file, or asks for it. A dry run does not read a pipe or a terminal.
-# The operator may paste Docker's whole join command. Its address then goes into SWARM_MANAGER, because the Swarm may
-# use a different network or port than the script assumes.
+# The operator may paste Docker's whole join command. The address in that command goes into SWARM_MANAGER, because the
+# Swarm may use a different network or port than the script assumes.
 require_swarm_token() {
   local role="$1"
   local file="${OPTIONS['--swarm-token-file']:-}" how="on ${RECOVERY_HOST}, run: docker swarm join-token ${role}"
@@ -2536,8 +2552,8 @@ is_new_swarm_node() {
 # == swarm/new-address.sh
 
 # Succeeds if this host has a new IP address, but its Swarm node still advertises an address that the machine has lost.
-# A Swarm node keeps the address with which it joined, even after --force-new-cluster. Fails if that address still
-# works, as when the Swarm runs on a separate network.
+# A Swarm node keeps its first address, even after --force-new-cluster. Fails if the machine still has the advertised
+# address, for example because the Swarm runs on a separate network.
 has_stale_swarm_address() {
   local address docker_root
   has_own_address_changed || return 1
@@ -2574,6 +2590,7 @@ get_swarm_settings() {
 # a manager with a leader. docker-state.json has some of them only on the node that created the Swarm.
 jq_swarm_settings() {
   jq '
+    # Splits ADDRESS:PORT into an object.
     def endpoint: strings | capture("^\\[?(?<address>.*?)\\]?:(?<port>[0-9]+)$") | .port |= tonumber;
 
     input.Swarm as $swarm | (first(inputs) // {}) as $node | $swarm.Cluster as $cluster
@@ -2602,11 +2619,12 @@ jq_swarm_settings() {
 # ==== 4. Service ======================================================================================================
 
 # == hosts.sh
-# Chooses the hosts that are not known at compile time: this host, the recovery host, and the host that a script acts
-# on. (A script in a host's own folder has that host's values compiled in.) These functions only choose from the
-# inventory. The preflight checks then verify the choice.
+# Decides at run time which host this machine is, which host is the recovery host, and which host a script acts on. (A
+# script in a host's own folder has that host's values compiled in.) These functions only pick hosts from the inventory.
+# The preflight checks then verify the choice.
 
-# Sets RECOVERY_HOST. In order of precedence: --recovery-host, the inventory's only recovery host, the argument.
+# Sets RECOVERY_HOST from the option --recovery-host. Without that option, uses the inventory's recovery host if there
+# is only one, and otherwise the argument.
 select_recovery_host() {
   local host="${1:-}"
   if ((${#RECOVERY_HOSTS[@]} == 1)); then host="${RECOVERY_HOSTS[0]}"; fi
@@ -2632,7 +2650,7 @@ require_possible_recovery_host() {
   if ! is_one_of "${host}" "${SERVERS[@]}"; then
     die 64 "${host} is not a server" "choose from: ${RECOVERY_HOSTS[*]}"
   elif ! is_one_of "${host}" "${RECOVERY_HOSTS[@]}"; then
-    die 64 "this bundle recovers on ${RECOVERY_HOSTS[*]}" "recover on ${host} ${OTHER_BUNDLE_ADVICE}, or else on ${RECOVERY_HOSTS[*]}"
+    die 64 "this bundle can recover only on ${RECOVERY_HOSTS[*]}" "recover on ${host} ${OTHER_BUNDLE_ADVICE}, or else on ${RECOVERY_HOSTS[*]}"
   fi
 }
 
@@ -2661,7 +2679,7 @@ set_rejoin_advice() {
 # Declares an effect for the operator to confirm: a new Swarm node replaces the host's old node, which is removed.
 announce_swarm_node_replacement() {
   local host="$1"
-  announce_planned_effect "${host}" replaces-node 'takes the place of its former node in the Swarm'
+  announce_planned_effect "${host}" replaces-node 'joins as a new node, which replaces its former node in the Swarm'
   add_irreversible_effect "removing the former node of ${host} from the Swarm"
 }
 
@@ -2669,6 +2687,7 @@ announce_swarm_node_replacement() {
 
 # == returning-instances.sh
 
+# Tells the operator, for the confirmation prompt, what happens to the instances of a returning host.
 announce_returning_instances() {
   local records effects
   records=$(read_etcd_database_state)
@@ -2686,13 +2705,14 @@ announce_restart_for_new_addresses() {
 
 # == cleared-hosts.sh
 
+# Tells the operator, for the confirmation prompt, that this host's dropped instances will be set aside.
 announce_dropped_instances() {
   local records="$1"
   local work directories
   work=$(list_pending_instance_cleanup "${records}")
   if [[ -z "${work}" ]]; then return 0; fi
   directories=$(list_dropped_instance_directories "${records}")
-  announce_old_instances "${directories}"
+  announce_instances_set_aside "${directories}"
   announce_planned_effect "${HOST}" ready-for-copies 'is marked as ready to get its dropped instances back. A later step copies them from other nodes'
 }
 
@@ -2701,7 +2721,7 @@ announce_dropped_instances() {
 # start a re-added node on that stale data, instead of copying it from another node.
 
 # Tells the operator, for the confirmation prompt, that the data of these dropped instances will be set aside.
-announce_old_instances() {
+announce_instances_set_aside() {
   local directories="$1"
   local directory
   while IFS= read -r directory && [[ -n "${directory}" ]]; do
@@ -2712,8 +2732,8 @@ announce_old_instances() {
 # ==== 12. Promotion ===================================================================================================
 
 # == effects.sh
-# Describes the possible effects of the promote script. The operator sees these lines in the confirmation prompt of that
-# script, and of every script that starts it.
+# Describes the possible effects of the promote script. The operator sees them in its confirmation prompt, and in the
+# prompt of every script that calls it.
 
 announce_held_node() {
   local scope="$1"
@@ -2768,9 +2788,9 @@ list_recorded_promotion_holds() {
   { list_promotion_hold_files && jq -r '.holds | keys[]' <<<"${records}"; } | sort -u | sort -V
 }
 
-# Prints the nodes that are still held. Normally only etcd counts, because this host's files in plan-recovery/holds/ can
-# list a hold that another host has ended. After a rollback has stopped instances, those files count too. They then list
-# the nodes that will be held again when the instances start.
+# Prints the nodes that are still held, according to etcd. This host's files in plan-recovery/holds/ are normally
+# ignored, because another host may have ended a hold. The exception is a rollback that has stopped instances. The files
+# then list the nodes to hold again when those instances start.
 list_active_promotion_holds() {
   local records="$1"
   if has_any_file plan-recovery/stopped/*; then
@@ -2834,12 +2854,12 @@ restart_running_instance() {
   for id in ${containers}; do run docker_once stop "${id}" || true; done # the container may have just exited
 }
 
-# Prints the patroni.yaml from standard input unchanged. Only systemd needs pg_hba edited when a host's IP address
-# changes. On Swarm, instances connect over their database's own network, whose addresses stay the same.
+# Copies a patroni.yaml from standard input to standard output. Unlike on systemd, pg_hba needs no edit when a host's IP
+# address changes. On Swarm, instances connect over their database's own network, whose addresses stay the same.
 allow_new_addresses_in_pg_hba() { cat; }
 
-# Does nothing on Swarm. Here a Postgres certificate has only the instance's name on the database's network, so it stays
-# valid when the host's IP address changes.
+# Does nothing on Swarm, where a Postgres certificate stays valid when the host's IP address changes. The certificate
+# has only the instance's name on the database's network.
 renew_instance_certificate() { :; }
 
 # == swarm/placement.sh
@@ -2851,7 +2871,7 @@ get_pinned_node() {
 }
 
 # Prints the state of a Swarm node, such as ready or down.
-probe_node() {
+probe_swarm_node_state() {
   local node="$1"
   docker_once node inspect --format '{{.Status.State}}' "${node:-none}" | grep .
 } 2>/dev/null
@@ -2864,7 +2884,7 @@ pin_service() {
   old_node=$(get_pinned_node "${service}")
   if [[ "${old_node}" == "${node}" ]]; then return; fi
   constraints=$(get_service_spec "${service}" '.TaskTemplate.Placement.Constraints[]?')
-  while IFS= read -r constraint; do # a new node has none of the old one's labels, and may have another name
+  while IFS= read -r constraint; do # drop constraints that only the old node meets: its ID, name or labels
     if [[ "${constraint// /}" =~ ^node\.(id|hostname|labels\..*)== ]]; then
       changes+=(--constraint-rm "${constraint}")
     fi
@@ -2894,7 +2914,7 @@ is_unknown_swarm_node() {
 # Adds a start guard to a lost server's Swarm service, so that its Control Plane cannot start with old etcd data. The
 # guard is a bind mount of a missing directory, which makes the task fail. Swarm keeps retrying, so the task starts as
 # soon as the recovery script on that server creates the directory. The service's original settings are saved in labels,
-# for update_and_unblock_service to restore.
+# from which update_and_unblock_service restores them.
 block_start_until_recovered() {
   local service="$1" data_dir="$2" recovery_id="$3"
   local guard="${data_dir}/plan-recovery/joined/${recovery_id}"
@@ -2903,8 +2923,8 @@ block_start_until_recovered() {
   local -A unlimited=(['restart-condition']=any ['restart-max-attempts']=0 ['update-failure-action']=pause)
   settings=$(docker_retry service inspect "${service}" | jq_settings_before_guard -r)
   IFS=';' read -r saved_delay delay mode limits active_guard <<<"${settings}"
-  # Never add the same guard twice. After a second update, the task that waits for the lost server would belong to an
-  # old version of the service. Swarm would keep that task, but never schedule it.
+  # Never add the same guard twice. The service has a pending task until the lost server returns. A second update would
+  # make that task outdated, and Swarm would keep it but never start it.
   if [[ "${active_guard}" == "${guard}" ]]; then return 0; fi
   if [[ -z "${saved_delay}" ]]; then
     changes=(--label-add "plan.recovery.env=${delay}s")
@@ -2934,7 +2954,7 @@ jq_readdress_environment() {
 
 # Reads "docker service inspect". Prints the settings that a start guard overrides, so that they can be
 # restored later. The five fields are separated by semicolons:
-# - the restart delay that an earlier start guard has saved
+# - the original restart delay, if it was saved in a label when an earlier start guard was added
 # - the current restart delay
 # - the etcd mode
 # - OPTION=VALUE for each limit on retries. A start guard lifts these limits, because Swarm must retry the
@@ -3079,7 +3099,7 @@ join_swarm() {
     SWARM_MANAGER="${RECOVERY_MANAGER%:*}:$(get_swarm_setting '.managerPort // 2377')"
   fi
   build_join_request >"${SCRATCH}/swarm-join"
-  tag_own_image # do this first: the image name is read from a container that leaving the Swarm removes
+  tag_control_plane_image # do this first: the image name is read from a container that leaving the Swarm removes
   # Rarely: this machine is in another Swarm, or has moved
   if [[ "${SWARM_MEMBERSHIP}" == 'foreign' ]]; then
     demote_own_swarm_manager
@@ -3103,7 +3123,7 @@ join_swarm() {
 # machine listens on the same port as the manager.
 build_join_request() {
   local address='' listen_address port data_path_address
-  # Without an address, Docker advertises the one from which it reaches the manager.
+  # If `address` stays empty, Docker advertises the local address from which it reaches the manager.
   if [[ "${SWARM_MANAGER%:*}" == "${RECOVERY_MANAGER%:*}" ]]; then address=$(get_advertise_address); fi
   port=$(get_swarm_setting ".listenPort // ${SWARM_MANAGER##*:}")
   listen_address=$(get_saved_address_if_local listenAddress)
@@ -3114,8 +3134,8 @@ build_join_request() {
       RemoteAddrs: [$remote], JoinToken: .}' <<<"${SWARM_TOKEN}"
 }
 
-# Demotes this machine to a worker before it leaves the Swarm because of a new address. A manager that leaves without
-# being demoted still counts towards the quorum, and this machine may be a manager of the recovered Swarm.
+# If this machine's address has changed, demotes it to a worker before it leaves the Swarm. It may be a manager of the
+# recovered Swarm, and a manager that simply leaves still counts towards the quorum.
 demote_own_swarm_manager() {
   local node state
   has_own_address_changed || return 0
@@ -3130,12 +3150,13 @@ demote_own_swarm_manager() {
     "run on ${RECOVERY_HOST}: docker node demote ${node}" other probe_manager_role
 }
 
+# Prints `manager` if this machine is a Swarm manager, and otherwise `other`.
 probe_manager_role() {
   docker_once info --format '{{json .}}' | jq -ner 'if input.Swarm.ControlAvailable then "manager" else "other" end'
 } 2>/dev/null
 
 wait_to_become_manager() {
-  wait_for "${DEADLINE_SWARM}" "this machine to become a manager next to ${RECOVERY_HOST}" \
+  wait_for "${DEADLINE_SWARM}" "this machine to become a manager in the Swarm of ${RECOVERY_HOST}" \
     "restart Docker here, and check that ${RECOVERY_HOST} can reach its port 2377" ready probe_recovery_swarm_node
 }
 
@@ -3148,13 +3169,12 @@ pin_service_here() {
   pin_service "${SERVICE}" "${node}"
 }
 
-# Prints the state of the recovery host's Swarm node, to tell whether this machine is in the recovered Swarm. A leader
-# alone would not prove that: the old managers may have elected their own leader, and then show the recovery host as
-# down.
+# Prints the state of the recovery host's Swarm node, to tell whether this machine is in the recovered Swarm. Seeing a
+# leader is no proof, because the old managers may have elected their own. Their Swarm shows the recovery host as down.
 probe_recovery_swarm_node() {
   local node
   node=$(get_registered_swarm_node_id "${RECOVERY_HOST}") || return
-  probe_node "${node}"
+  probe_swarm_node_state "${node}"
 }
 
 # == settings.sh
@@ -3187,6 +3207,7 @@ get_archived_swarm_settings() {
     || warn "could not read the Swarm's settings from ${archive}; continuing without them"
 }
 
+# Prints one value from SWARM_SETTINGS, selected by a jq filter.
 get_swarm_setting() {
   local filter="$1"
   jq -r "${filter} // empty" <<<"${SWARM_SETTINGS}"
@@ -3238,7 +3259,7 @@ get_database_tasks() {
   api_query "/v1/databases/${database}/tasks" -c '.tasks // [] | sort_by(.task_id)'
 }
 
-# Prints the instances that an operator stopped through the API.
+# Prints the instances that an operator has stopped through the API, and not started again.
 list_stopped_instances() {
   local database="$1"
   get_database_tasks "${database}" | jq_list_stopped_instances -nr
@@ -3264,7 +3285,7 @@ Verification will show the remedy"
     fi
   done
   if [[ -n "${known}" ]]; then
-    warn 'database specs are as old as the backup. Submit later changes again, or the next update will revert them'
+    warn 'database specs are as old as the backup. Submit newer spec changes again, or the next update will revert them'
   fi
 }
 
@@ -3420,6 +3441,7 @@ record_old_data_set_aside() {
   run etcdctl_timed put "plan-recovery/cleared/${host}" <<<yes
 }
 
+# Sets aside the data of this host's dropped instances, and confirms that in etcd.
 move_dropped_instances_aside() {
   local records directories RECOVERY_ID RUN_DIR
   RECOVERY_ID=$(read_etcd get --print-value-only plan-recovery)
@@ -3455,7 +3477,7 @@ set_instances_aside() {
   if [[ -n "${listing}" ]]; then mapfile -t directories <<<"${listing}"; fi
   for directory in "${directories[@]}"; do
     target="${directory%/*}/.before-${RECOVERY_ID}"
-    stop_old_instance "${directory##*/}"
+    ensure_old_instance_stopped "${directory##*/}"
     if [[ -e "${directory}" ]]; then
       run mkdir -p -- "${target}"
       # Change: mv <an old instance's directory> <next to it>/.before-${RECOVERY_ID}/...
@@ -3468,10 +3490,10 @@ set_instances_aside() {
 
 # == swarm/old-instances.sh
 
-# Waits for the container of a dropped instance to stop. The instance's Swarm service was deleted when this host was
-# removed. So if a container keeps running, it belongs to a service that the cluster does not know about, and the
-# operator must stop it.
-stop_old_instance() {
+# Waits for the container of a dropped instance to stop. Removing this host deleted every instance service that the
+# Control Plane knew of here. A container that keeps running therefore has a Swarm service unknown to the Control Plane,
+# and the operator must remove that service.
+ensure_old_instance_stopped() {
   local instance="$1"
   if ! poll_until "${DEADLINE_STOP}" "instance ${instance} to stop" stopped probe_instance_container "${instance}"; then
     die_timed_out "instance ${instance} is ${LAST_STATE} here, although it has been dropped" \
@@ -3502,8 +3524,8 @@ remove_old_instance_unit() { :; }
 # Some jobs, such as promotion and row repair, are scripts of their own, which other scripts start as one of their steps.
 
 # Runs another recovery script under this script's lock, and returns its exit status. The child runs in the background,
-# because bash handles a signal at once only during `wait`. The argument `name` keeps the PID files of parallel children
-# apart.
+# because bash delays signal handlers during a foreground command. The argument `name` is used for the child's PID file,
+# so that parallel children do not share a file.
 run_child_script() {
   local name="$1" script="$2" arguments=("${@:3}")
   local pid_file="${SHARED_SCRATCH}/child-script.${name}" status=0
@@ -3515,7 +3537,7 @@ run_child_script() {
   return "${status}"
 }
 
-# Runs another script of this bundle with this script's common options, and exits if it fails.
+# Runs another script of this bundle, and exits if it fails. Passes on common options such as --verbose.
 run_bundle_script() {
   local name="${1##*/}" script="${SELF%/*/*}/$1" arguments=("${@:2}")
   local given status=0
@@ -3540,6 +3562,7 @@ stop_child_scripts() {
 
 # == data-directory.sh
 
+# Prints the path if it is a directory, and otherwise its nearest parent that exists.
 get_nearest_existing_directory() {
   local path="$1"
   until [[ -d "${path:-/}" ]]; do path="${path%/*}"; done
@@ -3569,7 +3592,7 @@ require_movable_etcd_data() {
   )
   if [[ -n "${blockers}" ]]; then
     die 78 "${DATA_DIR} has a symlink or mount point at: ${blockers}" \
-      'replace each with a real directory or file that has the same data'
+      'replace each of those paths with a real directory or file that has the same data'
   fi
   for path in . "${renamed[@]}"; do
     if [[ -e "${path}" && ! -w "${path}" ]]; then
@@ -3578,8 +3601,8 @@ require_movable_etcd_data() {
   done
 }
 
-# Prints the mount points that would prevent renaming the data. Other mount points in the data directory are allowed,
-# because databases and backups may have their own disks.
+# Prints the mount points that would prevent renaming the etcd data or the credentials. Other mount points in the data
+# directory are allowed, because databases and backups may have their own disks.
 get_mounts_blocking_rename() {
   local escaped mount_point
   while read -r _ _ _ _ escaped _; do
@@ -3623,13 +3646,13 @@ has_generated_config() {
 }
 
 # == effects.sh
-# Makes sure that the operator has confirmed each effect of a script, such as "host-2 is removed". A dry run lists the
-# effects, and recover.sh shows them. With --apply, the script works out its effects again, and stops at any new one.
+# Makes sure that the operator has confirmed each effect of a script, such as "host-2 is removed". recover.sh shows the
+# effects that a dry run finds. With --apply, the script works them out again, and stops if one is new.
 
-# Declares one effect of this script. A dry run adds the effect to the confirmation prompt of recover.sh. With --apply,
-# exits if the operator has confirmed a prompt without this effect. The arguments are:
+# Declares one effect of this script, such as the removal of a host. A dry run adds the effect to the confirmation
+# prompt of recover.sh. With --apply, exits if the confirmed prompt lacked this effect. The arguments are:
 # - subject: what is affected (a host, a database or DATABASE:NODE)
-# - effect: KIND or KIND:VALUE:VALUE. It must have every value in the description, because descriptions are not compared
+# - effect: KIND or KIND:VALUE:VALUE. Descriptions are not compared, so include every value that the description shows
 # - description: the text that the operator sees
 announce_planned_effect() {
   local subject="$1" effect="$2" description="$3"
@@ -3661,8 +3684,8 @@ announce_planned_effects() {
   done <<<"${effects}"
 }
 
-# Succeeds if the operator has confirmed this script's effects in recover.sh. Fails in phases 2 to 4, because the
-# operator confirms them together with phase 1. Also fails in a child script, which is confirmed with its parent.
+# Succeeds if the operator has confirmed this script's own effects in recover.sh. Fails in phases 2 to 4, which are
+# confirmed together with phase 1. Also fails in a child script, which is confirmed with its parent.
 has_operator_confirmed_script() {
   can_prompt_operator && ! is_step_of_another_script && has_match -xF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
 }
@@ -3701,8 +3724,8 @@ record_event() {
   record_events "${event}}"
 }
 
-# Records one event for each line of JSON. Until the preflight checks have passed, events are only queued in memory
-# (EVENT_QUEUE). So a dry run records nothing, and neither does a run that fails those checks.
+# Writes events, one line of JSON each, to the log and to syslog. Until the preflight checks have passed, events are
+# only queued in memory (EVENT_QUEUE). So nothing is recorded by a dry run, or by a run that fails those checks.
 record_events() {
   local events="$1"
   local event
@@ -3713,13 +3736,13 @@ record_events() {
   # A colon after the script's name marks the line as an event, unlike an ordinary message that contains JSON.
   while IFS= read -r event; do LOG_NAME="${LOG_NAME}:" log "${event}"; done <<<"${events}" || true
   flush_to_disk "${LOG_FILE}" || true
-  # Errors are not sent to syslog: they may quote database rows, and more people can read syslog than this log.
+  # Errors are not sent to syslog, because they may quote database rows, and syslog has more readers than our log.
   if [[ "${events}" == '{"event":"error"'* ]]; then return 0; fi
   with_timeout 2 logger --tag plan-recovery --size 8192 <<<"${LOG_NAME} ${events//$'\n'/$'\n'${LOG_NAME} }" || true
 } 2>/dev/null
 
-# Logs a command that changes something, and counts it, so that the `end` event can report the number of changes. Each
-# change appends one byte to a file, because a counter variable would miss the changes made in subshells.
+# Logs and counts a command that changes something. The count is reported when the script ends. Each change appends one
+# byte to a file, because a counter variable would miss the changes made in subshells.
 log_change() {
   local command="$1"
   debug "run: ${command}"
@@ -3734,7 +3757,7 @@ report_data_loss() {
 }
 
 # == failures.sh
-# Error handling. A failed query must never be mistaken for the answer "no". So when a query fails, a function that
+# Error handling. A failed query must never be mistaken for the answer "no". After such a failure, a function that
 # prints a value returns an error, and a yes/no function aborts the script. Yes/no functions check the status of every
 # command themselves, because bash disables `set -e` inside a condition.
 
@@ -3743,7 +3766,7 @@ abort() {
   local status="$?"
   if ((status == 0)); then status=1; fi
   if ((BASHPID != ${JOB_PID:-$$})); then exit "${status}"; fi
-  report_failed_read "${status}" "${BASH_LINENO[0]}"
+  exit_after_failed_query "${status}" "${BASH_LINENO[0]}"
 }
 
 # Succeeds if an exit status is one that `die` uses (64 to 78), which means that the error has already been printed.
@@ -3753,7 +3776,7 @@ is_die_exit_status() {
 }
 
 # Exits after a query has failed. The error names the value that could not be read, and the step that is unfinished.
-report_failed_read() {
+exit_after_failed_query() {
   local status="$1" line="$2"
   local subject='an answer' cause="status ${status}" caller="${FUNCNAME[2]}" option=''
   local -a code etcd_failure=()
@@ -3794,11 +3817,10 @@ has_exit_status() {
   ((actual == expected)) || return "${actual}"
 }
 
-# Tells a program's negative answer, such as "not found", from a malfunction. Succeeds if the program has succeeded or
-# has given a negative answer. The first argument is a regular expression for such answers, and is matched against
-# "STATUS OUTPUT" in lower case. An operating system error, such as a full disk, is always a malfunction, because it
-# often makes a program also report invalid input.
-has_expected_outcome() {
+# Succeeds if a program has worked, even if its answer was negative, such as "not found". Fails on a malfunction. The
+# first argument is a regular expression for the negative answers. It is matched against "STATUS OUTPUT" in lower case.
+# A system error, such as a full disk, is always a malfunction, even if the program also reports invalid input.
+has_valid_answer() {
   local no="$1" status="$2" output="$3"
   if ((status == 0)); then return 0; fi
   if ((status > 128)) || is_out_of_resources_error "${output}" || is_permission_or_io_error "${output}"; then
@@ -3821,8 +3843,8 @@ is_permission_or_io_error() {
   [[ "${output,,}" =~ ${pattern} ]]
 }
 
-# Exits with the error message of a program that failed unexpectedly. If the program was killed, timed out or printed
-# nothing, only returns its status. Partial output is not shown, because it may contain secrets.
+# Exits with the error message of a program that failed unexpectedly. Returns the status instead if the program was
+# killed, timed out or printed nothing. The partial output of such a program is not shown, because it may have secrets.
 report_program_failure() {
   local command="$1" status="$2" output="$3"
   if ((status > 128 || status == 124)) || [[ -z "${output}" ]]; then return "${status}"; fi
@@ -3834,10 +3856,10 @@ report_program_failure() {
 }
 
 # Reports a program's failure as an error, unless the failure only means "no". The first argument is a regular
-# expression that matches "STATUS OUTPUT" for such a negative answer (see has_expected_outcome).
-report_unexpected_outcome() {
+# expression that matches "STATUS OUTPUT" for such a negative answer (see has_valid_answer).
+report_if_malfunction() {
   local no="$1" command="$2" status="$3" output="$4"
-  has_expected_outcome "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
+  has_valid_answer "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
 }
 
 # Runs a command as a yes/no check, and returns 0 for yes and 1 for no. The first argument is a regular expression for
@@ -3846,16 +3868,16 @@ is_successful() {
   local no="$1" command=("${@:2}")
   local output status=0
   output=$("${command[@]}" 2>&1) || status=$?
-  report_unexpected_outcome "${no}" "${command[*]}" "${status}" "${output}" || abort
+  report_if_malfunction "${no}" "${command[*]}" "${status}" "${output}" || abort
   ((status == 0))
 }
 
-# Runs a command and prints its output. The first argument is a pattern for harmless failures, which return 0.
+# Runs a command and prints its output. Ignores a failure if "STATUS OUTPUT" matches the regex in the first argument.
 get_output_allowing_failure() {
   local no="$1" command=("${@:2}")
   local output status=0
   output=$("${command[@]}" 2>&1) || status=$?
-  report_unexpected_outcome "${no}" "${command[*]}" "${status}" "${output}" || return
+  report_if_malfunction "${no}" "${command[*]}" "${status}" "${output}" || return
   printf '%s\n' "${output}"
 }
 
@@ -3868,7 +3890,7 @@ take_lock() {
 }
 
 # == file-checks.sh
-# Checks files with programs such as openssl. A program that malfunctions is never mistaken for a bad file.
+# Checks files with programs such as openssl. If the program itself malfunctions, the file is not reported as bad.
 
 is_certificate() {
   local file="$1"
@@ -3876,7 +3898,7 @@ is_certificate() {
   is_successful '^1 .*(unable to load|could not (read|find)) certificate' openssl x509 -noout -in "${file}"
 }
 
-# Accepts two exit statuses as "not a mount point": 32 since util-linux 2.37, and 1 in older versions.
+# Succeeds if a directory is a mount point. For "no", mountpoint exits with 32, or with 1 before util-linux 2.37.
 is_mount_point() {
   local directory="$1"
   is_successful '^(1|32) .*(is not a mountpoint|no such file or directory)' mountpoint -- "${directory}"
@@ -3890,7 +3912,7 @@ is_mount_point() {
 # Rule: the scripts use these functions in place of those three commands.
 
 # Prints attributes of a file, in a format of find -printf. Follows symbolic links.
-describe_file() {
+get_file_attributes() {
   local format="$1" files=("${@:2}")
   find -L "${files[@]}" -maxdepth 0 -printf "${format}\n"
 }
@@ -3906,9 +3928,9 @@ flush_tree_to_disk() {
 # == heartbeat.sh
 # Prints "Still working" whenever a script has printed nothing for a while, so that it does not appear to hang.
 
-# Starts the background process that prints "Still working", unless a parent script has already done so. A subshell
-# starts the process, so that it is not a child of this shell. With such a child, even a disowned one, `wait` could
-# hang: when bash misses the exit of a job, it keeps waiting as long as any child is left.
+# Starts the background process that prints "Still working", unless a parent script has already done so. The process is
+# started from a subshell, because a direct child, even a disowned one, could make `wait` hang. When bash misses the
+# exit of a job, it keeps waiting as long as any child is left.
 start_heartbeat() {
   if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then return 0; fi
   mkfifo -- "${SCRATCH}/heartbeat"
@@ -3921,8 +3943,8 @@ start_heartbeat() {
   export PLAN_HEARTBEAT_FD
 }
 
-# Kills the process that prints "Still working", and waits for it to exit. This watches /proc/PID/cwd, which disappears
-# at once. The PID itself may remain for seconds, until init reaps the process.
+# Kills the process that prints "Still working", and waits for it to exit. The exit is detected by /proc/PID/cwd, which
+# disappears at once. The PID itself may remain for seconds, until init reaps the process.
 stop_heartbeat() {
   local deadline=$((SECONDS + 3))
   if [[ -z "${HEARTBEAT_PID:-}" ]]; then return 0; fi
@@ -3993,14 +4015,14 @@ query_each_in_parallel() {
 
 # == network.sh
 
-# Prints the IP addresses of a host name or address. Prints nothing if the name is unknown, and also if no name server
-# answers. To test whether a host is up, use look_up_host, which tells those two cases apart.
+# Prints the IP addresses of a host name or address. Prints nothing if the name is unknown, or if no name server
+# answers. Before testing whether a host is up, use look_up_host instead, which exits if no name server answers.
 get_ip_addresses() {
   local address="$1"
   local entries not_found=2 timed_out=124
   if ! is_host_name "${address}"; then
     printf '%s\n' "${address}"
-  elif entries=$(call_resolver getent ahosts "${address}"); then
+  elif entries=$(run_with_short_dns_timeout getent ahosts "${address}"); then
     awk '!seen[$1]++ { print $1 }' <<<"${entries}"
   else
     has_exit_status "${not_found}" || has_exit_status "${timed_out}"
@@ -4021,7 +4043,7 @@ look_up_host() {
 
 # Runs a program that looks up a host name. The outage may have taken down a name server too, so the resolver is told to
 # try the next name server after 1 s instead of 5 s.
-call_resolver() {
+run_with_short_dns_timeout() {
   local seconds=$((${WAIT_FACTOR:-1} < 5 ? ${WAIT_FACTOR:-1} : 5))
   RES_OPTIONS="attempts:5 timeout:${seconds}" with_timeout 30 "$@"
 }
@@ -4032,13 +4054,13 @@ is_host_name() {
   [[ ! "${address}" =~ ^[0-9.]*$|: ]]
 }
 
-# Succeeds if the resolver says that a host name does not exist. getent fails in the same way when no name server
-# answers. So this tries to connect with bash instead, whose error message gives the reason.
+# Succeeds if the resolver says that a host name does not exist. getent cannot tell an unknown name from a dead name
+# server. So this tries to connect with bash instead, whose error message gives the reason.
 is_name_unknown() {
   local name="$1"
   local error
   # shellcheck disable=SC2016  # expanded by the inner bash
-  error=$(call_resolver bash -c '</dev/tcp/"$0"/"$1"' "${name}" 0 2>&1) || true
+  error=$(run_with_short_dns_timeout bash -c '</dev/tcp/"$0"/"$1"' "${name}" 0 2>&1) || true
   [[ "${error}" =~ 'Name or service not known'|'No address associated' ]]
 }
 
@@ -4116,8 +4138,8 @@ probe_port() {
   echo "${best}"
 }
 
-# Prints `open`, `refused` or `silent` (no answer) for a port. An error on this machine makes the function fail instead.
-# Printing `silent` would be unsafe then, because the server would appear to be down although it may have quorum.
+# Prints `open`, `refused` or `silent` (no answer) for a port. Fails if the error is on this machine. Printing `silent`
+# would be unsafe then, because a server that has quorum would appear to be down.
 probe_ip_address() {
   local ip_address="$1" port="$2" seconds="$3"
   local error status=0
@@ -4178,8 +4200,8 @@ http_request() {
 }
 
 # Succeeds if the last curl command failed because of the server, the network or a certificate. Other failures, such as
-# a full disk, say nothing about the server. An unreadable local certificate counts as a certificate failure, so that
-# the scripts go on and let this machine join. That case arises on a new machine, or after a power cut.
+# a full disk, say nothing about the server. A local certificate that curl cannot read also counts. That is common on a
+# new machine or after a power cut, and must not stop the scripts that join the machine to the cluster.
 is_http_or_network_error() {
   local status="$?"
   case "${status}" in
@@ -4241,7 +4263,7 @@ set_option() {
   OPTIONS["${flag}"]="${value}"
 }
 
-# Prints those of the given flags that this script was called with, and their values, one word per line.
+# Prints each flag in the arguments that is also on this script's command line, with its value. One word per line.
 list_given_options() {
   local flag
   for flag in "$@"; do
@@ -4256,7 +4278,7 @@ is_step_of_another_script() { [[ -n "${PLAN_LOCK_FD:-}" ]]; }
 
 # == output.sh
 
-# Messages go to descriptor 3, so that command substitutions never capture them. A closed terminal is not an error.
+# Prints a message with the time. It goes to descriptor 3, so that $(...) never captures it. Write errors are ignored.
 print_line() {
   local text="$1"
   if has_session_dropped; then return 0; fi
@@ -4320,7 +4342,7 @@ request_prompt_for_option() {
   add_to_summary "Request: ${flag} ${suggestion}"
 }
 
-# Prints advice for the operator. Under recover.sh, the advice is only logged, because recover.sh ends with its own.
+# Prints advice, such as what to run next. Under recover.sh, only logs it, because recover.sh gives its own advice.
 advise() {
   local text="$1"
   if is_run_by_recover_sh; then debug "${text}"; else info "${text}"; fi
@@ -4347,9 +4369,9 @@ report_error() {
 # == processes.sh
 # Ends the background jobs when a script exits. Their subshells are ended too, because a job does not forward signals.
 
-# Terminates all background jobs. Every process is suspended first, so that none can start a new process, or report
-# another's termination as a failure.
-stop_jobs() {
+# Terminates all background jobs. All their processes are suspended first. Otherwise one of them could start a new
+# process, or report the termination of another as a failure.
+stop_background_jobs() {
   local running pid frozen
   local -a pids
   running=$(jobs -p)
@@ -4374,10 +4396,10 @@ freeze_process_tree() {
 
 # == prompts.sh
 
-# Like `read`, for a line that the operator types. It fails at the end of the input, and after an hour.
+# Reads a line that the operator types, with the arguments of `read`. Fails at end of input, or after an hour.
 read_typed_line() {
   local question status=0
-  # Lock a file during the prompt, so that other scripts can see why this one is waiting (require_no_open_prompt).
+  # Lock a file during the prompt, so that other scripts can tell that this script is waiting for an answer.
   if [[ -n "${SHARED_SCRATCH:-}" ]]; then
     exec {question}>"${SHARED_SCRATCH}/question"
     echo "${BASHPID}" >&"${question}"
@@ -4426,8 +4448,8 @@ ask_for_secret() {
 
 # == sudo.sh
 
-# Puts sudo before each command in a message, so that an operator who used sudo can paste the command. Reads the message
-# from standard input, and prints it. Error and progress lines stay unchanged, because they only quote commands.
+# Reads a message from standard input, and prints it with sudo before each command, ready for the operator to paste.
+# Error and progress lines stay unchanged, because the commands in them are not meant to be run.
 add_sudo() {
   local commands='bash [^ 0-9-]|journalctl |fuser |kill [0-9]|ss -|ssh [^ ]+ true|ip (address|route) add '
   commands+="|$(get_service_command_pattern)" || return
@@ -4457,7 +4479,7 @@ get_service_command_pattern() {
 # Rule: once sudo has lost the operator's terminal, a script stops printing, and cancels any prompt. The log still gets
 # every line.
 
-# Finds the sudo process, as the nearest ancestor on another terminal, and exports its PID in PLAN_TERMINAL_RELAY.
+# Exports the PID of sudo in PLAN_TERMINAL_RELAY. sudo is taken to be the nearest ancestor process on another terminal.
 find_sudo_process() {
   local pid="$$" own_terminal='' parent terminal
   if [[ -n "${PLAN_TERMINAL_RELAY:-}" || ! -t 3 ]]; then return 0; fi
@@ -4498,7 +4520,7 @@ get_uptime() {
 
 # Runs a program with a time limit in seconds, such as 1.3, and returns 124 if the limit is reached. No other function
 # calls `timeout`. The program gets its own process group, so it survives the SIGHUP of a dropped SSH session. It runs
-# in the background, because bash handles Ctrl-C at once only during `wait`.
+# in the background, because bash would delay the handling of Ctrl-C during a foreground command.
 with_timeout() {
   local seconds="$1"
   local tenths started ended status=0
@@ -4510,7 +4532,7 @@ with_timeout() {
   # process group, because older releases of uutils' timeout would leave the program running.
   if ((BASHPID != $$)); then trap 'kill -- "$!" "-$!" 2>/dev/null || true; exit 130' INT TERM; fi
   wait "$!" || status=$?
-  # Some versions of `timeout` report a timeout as 125 or 137. A program can exit that way too, so check the time.
+  # Some versions of `timeout` report a timeout as 125 or 137. Those have other causes too, so check the elapsed time.
   if ((status == 125 || status == 137)); then
     read -r ended _ </proc/uptime
     if ((10#${ended/./} - 10#${started/./} >= tenths * 10)); then status=124; fi
@@ -4605,11 +4627,11 @@ use_bundled_tools() {
 }
 
 # Verifies the checksums of the bundled tools. Hashing takes about a second, which would prolong the outage in phases 2
-# to 4. So the scripts that recover.sh starts skip the hashing if no file's inode or change time has changed.
+# to 4. So a script skips the hashing if its parent, such as recover.sh, has done it and no file has changed since.
 require_bundled_tool_checksums() {
   local folder="$1" architecture="$2" expected="$3"
   local files found
-  if files=$(describe_file '%p %D %i %s %C@' "${BUNDLED_TOOLS_DIR}"/* 2>&1) \
+  if files=$(get_file_attributes '%p %D %i %s %C@' "${BUNDLED_TOOLS_DIR}"/* 2>&1) \
     && [[ "${PLAN_VERIFIED_TOOLS:-}" == "${expected} ${files}" ]]; then
     return
   fi
@@ -4632,7 +4654,7 @@ require_executable_tools() {
     die 69 "cannot execute ${unusable:-the tools in ${directory}}" \
       'copy the bundle to a file system without noexec, such as /root, and run: chmod 755 tools/*/*'
   fi
-  # A policy such as fapolicyd's can forbid execution although the file modes and the mount allow it, so try each tool.
+  # Try to run each tool, because a security policy such as fapolicyd's can block even an executable file.
   for name in 'age' 'etcd' 'etcdctl' 'etcdutl' 'jq'; do
     if [[ ! -e "${directory}/${name}" ]]; then continue; fi
     status=0
@@ -4653,21 +4675,24 @@ print_version() {
 require_commands() {
   local name
   for name in "$@"; do
-    if ! type -P "${name}" >/dev/null; then die 69 "${name} is not installed" "install it in one of ${PATH}"; fi
+    if ! type -P "${name}" >/dev/null; then
+      die 69 "${name} is not installed" "install it in one of these directories: ${PATH}"
+    fi
   done
 }
 
 # Exits if a tool is older than the given version. The other arguments are a command that prints the tool's version. If
 # that command prints no version, the check passes.
-require_version() {
+require_minimum_version() {
   local minimum="$1" name="$2"
   local version
   version=$(get_tool_version "${@:2}")
   if [[ -n "${version}" ]] && ! is_successful '^1 .*disorder' sort -V -c <<<"${minimum}"$'\n'"${version}"; then
-    die 69 "${name} ${minimum} or later is required, found: ${version}" "install it in one of ${PATH}"
+    die 69 "${name} ${minimum} or later is required, found: ${version}" "install it in one of these directories: ${PATH}"
   fi
 }
 
+# Runs a command such as `jq --version`, and prints the version number in its output, or nothing.
 get_tool_version() {
   local text
   text=$("$@" 2>/dev/null) || text=''
@@ -4676,18 +4701,18 @@ get_tool_version() {
 
 # Exits if jq, openssl or find is unsuitable. GNU's and uutils' find work, but BusyBox's and toybox's lack options.
 require_base_tools() {
-  require_version 1.6 jq --version
-  require_version 1.1 openssl version
+  require_minimum_version 1.6 jq --version
+  require_minimum_version 1.1 openssl version
   if ! has_support_for_options find / -maxdepth 0 -printf ''; then
-    die 69 'find lacks options that this script needs' 'install coreutils (GNU or uutils) and findutils'
+    die 69 'the find command lacks options that this script needs' 'install coreutils (GNU or uutils) and findutils'
   fi
 }
 
 # Runs a command, and fails if the program rejects one of its options.
 has_support_for_options() { is_successful '^[12] .*(unrecognized|unknown|invalid option|bad arg|usage)' "$@"; }
 
-# Exits if any of the programs below is BusyBox's version, which lacks options that the scripts use. This is checked
-# first, because the resulting errors would look like a lock conflict or a damaged file.
+# Exits if any of the programs below is BusyBox's version, which lacks options that the scripts use. This check runs
+# first, because BusyBox's errors would otherwise look like a lock conflict or a damaged file.
 require_no_busybox() {
   local busybox name path
   local -a applets=()
@@ -4710,7 +4735,7 @@ main() {
     exit 0
   fi
   preflight
-  assess_planned_effects
+  list_effects_to_confirm
   if is_dry_run; then
     show_steps
     exit 3
@@ -4724,8 +4749,8 @@ main() {
   advise "Done. Next: ${NEXT}"
 }
 
-# Prints a step's title and calls the step's function. A dry run prints the title and the step's possible changes
-# instead. A title may have further lines with details. A dry run then prints those lines in place of the changes.
+# Prints a step's title and calls the step's function. A dry run does not call the function, but lists the changes that
+# it may make. If the title has further lines with details, a dry run prints those lines instead of the changes.
 step() {
   local title line
   local -a plan
@@ -4741,8 +4766,8 @@ step() {
     for line in "${plan[@]}"; do print_dry_run_detail "    ${line}"; done
     if ((${#plan[@]} == 0)); then show_planned_changes "$*"; fi
   else
-    # Under recover.sh, drop the end of the title, from the word "If". That part describes an action that may not be
-    # needed. The step reports the action itself if it happens.
+    # Under recover.sh, cut the title off at the word "If". The rest describes an action that may not be needed, and
+    # the step prints its own message if it takes that action.
     if is_run_by_recover_sh; then line="${title%%If *}"; else line="${title}"; fi
     if [[ -n "${line}" ]]; then print_line "${line%. }"; fi
     for line in "${plan[@]}"; do info "  ${line}"; done
@@ -4773,8 +4798,8 @@ print_title() {
   fi
 }
 
-# Prints the title of the section of AUDIT.md that describes this script. Does so only under recover.sh, and only if the
-# previous script had a different title.
+# Prints the heading under which AUDIT.md, the review document, describes this script. The heading is printed only under
+# recover.sh, and only if the previous script had a different heading.
 print_review_section_title() {
   local last
   if ! is_run_by_recover_sh; then return 0; fi
@@ -4786,9 +4811,9 @@ print_review_section_title() {
 
 is_dry_run() { [[ -z "${OPTIONS[--apply]:-}" ]]; }
 
-# Lists this run's effects on each host and database, for the operator to confirm. The work is done by the script's own
-# describe_effects function, if it has one. That function also sets IRREVERSIBLE to what this run cannot undo.
-assess_planned_effects() {
+# Lists this run's effects on each host and database, for the operator to confirm. This calls the script's own
+# describe_effects function, if there is one. That function also sets IRREVERSIBLE to what this run cannot undo.
+list_effects_to_confirm() {
   if ! declare -F describe_effects >/dev/null || is_step_of_another_script; then return 0; fi
   if is_dry_run || has_operator_confirmed_script; then
     IRREVERSIBLE=''
@@ -4815,7 +4840,7 @@ move_log_to_disk() {
 }
 
 # Records the script's errors, its exit status and its number of changes as events.
-end_run() {
+log_end_of_run() {
   local status="$1"
   local changes errors
   changes=$(<"${CHANGE_COUNT_FILE}") errors=$(<"${ERROR_FILE}")
@@ -4836,7 +4861,7 @@ begin_run() {
   SHARED_SCRATCH="${SCRATCH}" # a background job replaces SCRATCH with a directory of its own
   # shellcheck disable=SC2034  # check.sh records no events
   LOG_FILE="${SCRATCH}/log" EVENT_QUEUE="${SCRATCH}/events"
-  ERROR_FILE="${SCRATCH}/errors" CHANGE_COUNT_FILE="${SCRATCH}/changes" # end_run reports their contents
+  ERROR_FILE="${SCRATCH}/errors" CHANGE_COUNT_FILE="${SCRATCH}/changes" # recorded as events on exit
   : >"${ERROR_FILE}"
   : >"${CHANGE_COUNT_FILE}"
   trap 'clean_up "$?"' EXIT
@@ -4847,7 +4872,7 @@ begin_run() {
 
   find_sudo_process
   start_heartbeat
-  SCRATCH="${PLAN_SCRATCH:-${SCRATCH}}" # a script that a phase has started shares that phase's directory
+  SCRATCH="${PLAN_SCRATCH:-${SCRATCH}}" # a child script of a phase shares the phase's temporary directory
   require_no_busybox
   if declare -F select_hosts >/dev/null; then select_hosts; fi
   LOG_NAME="${JOB}${TARGET:+:${TARGET}}@${HOST}"
@@ -4858,7 +4883,7 @@ begin_run() {
   load_new_addresses .
 }
 
-# Logs and runs a command that changes something. Its output is shown only if it fails.
+# Logs and runs a command that changes something. The command's output is shown only if it fails.
 run() {
   local running_command # the ERR trap prints this if the command fails
   printf -v running_command '%q ' "$@"
@@ -4878,7 +4903,7 @@ report_failed_command() {
     if ((status == 124)); then retry+=". It timed out: to wait longer, add --wait-factor $((4 * WAIT_FACTOR))"; fi
     die 1 "command failed with status ${status}: ${failed_command% }" "correct the cause, then ${retry}"
   fi
-  report_failed_read "${status}" "${line}"
+  exit_after_failed_query "${status}" "${line}"
 }
 
 # Handles Ctrl-C and SIGTERM: tells the operator how to continue, and exits.
@@ -4896,19 +4921,19 @@ clean_up() {
   trap '' TERM # a second signal would interrupt the cleanup
   set +e
   if ((status == 70)); then status=1; fi # die exits with 70 in place of 1
-  stop_jobs
+  stop_background_jobs
   for hook in "${EXIT_HOOKS[@]}"; do "${hook}" "${status}"; done
   for hook in "${SHARED_SCRATCH}"/exit-hook.*; do # hooks that subshells have registered
     if [[ -e "${hook}" ]]; then "${hook##*.}"; fi
   done
   stop_heartbeat
-  end_run "${status}"
+  log_end_of_run "${status}"
   rm -rf -- "${SHARED_SCRATCH:?}"
   exit "${status}"
 } 2>/dev/null
 
-# Locks the data directory and makes it the working directory. Child processes inherit the lock. So if the script is
-# killed, a tool that it left running still keeps a new run from starting.
+# Locks the data directory and makes it the working directory. Child processes inherit the lock. So even if this script
+# is killed, no new run can start until the programs that it started have exited.
 lock_and_enter_data_dir() {
   local directory
   directory=$(get_nearest_existing_directory "${DATA_DIR}")
@@ -4917,10 +4942,10 @@ lock_and_enter_data_dir() {
   if ! take_lock 10 "${LOCK_FD}"; then
     require_no_open_prompt
     die 75 'another recovery script, or a tool that it started, is running on this machine' \
-      "wait for it (fuser -v ${directory@Q} lists it), then run this script again"
+      "wait for that process to exit (fuser -v ${directory@Q} lists it), then run this script again"
   fi
   if [[ ! -d "${DATA_DIR}" ]]; then
-    mkdir -- "${SHARED_SCRATCH}/empty" # on a new machine, relative paths must not match any file
+    mkdir -- "${SHARED_SCRATCH}/empty" # no data directory yet: work in an empty one, where no file is found
     directory="${SHARED_SCRATCH}/empty"
   fi
   cd -P -- "${directory}"
@@ -4934,5 +4959,5 @@ SELF=$(readlink -f -- "$0")
 RUN_DIR=''            # this recovery's state directory, plan-recovery/PLAN-N; a preflight check sets it
 TARGET=''             # the host that the script acts on, if that is not this host
 EXIT_HOOKS=()         # functions that are called with the exit status
-declare -A OPTIONS=() # the command line, by flag
+declare -A OPTIONS=() # maps each given command-line flag to its value
 main "$@"

@@ -13,7 +13,7 @@ get_openssl_output() {
 }
 
 # Succeeds if a directory's files match the checksums on standard input. Further arguments are passed to sha256sum.
-has_listed_checksums() {
+has_matching_checksums() {
   is_successful '^1 .*(did not match|properly formatted|no such file|is a directory|no file was verified)' verify_directory_checksums "$@"
 }
 

@@ -5,15 +5,15 @@
 # Rule: the scripts use these functions in place of those three commands.
 
 # Prints attributes of a file, in a format of find -printf. Follows symbolic links.
-describe_file() {
+get_file_attributes() {
   local format="$1" files=("${@:2}")
   find -L "${files[@]}" -maxdepth 0 -printf "${format}\n"
 }
 
-get_file_size() { describe_file %s "$1"; }
+get_file_size() { get_file_attributes %s "$1"; }
 
 # Prints the Unix time at which a file was last modified.
-get_modification_time() { describe_file %Ts "$1"; }
+get_modification_time() { get_file_attributes %Ts "$1"; }
 
 # Prints the KiB that are available in the file system of a path.
 get_free_space() { measure_file_system %a "$1"; }

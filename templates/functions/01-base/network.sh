@@ -5,7 +5,7 @@ get_ip_addresses() {
   local entries not_found=2 timed_out=124
   if ! is_host_name "${address}"; then
     printf '%s\n' "${address}"
-  elif entries=$(call_resolver getent ahosts "${address}"); then
+  elif entries=$(run_with_short_dns_timeout getent ahosts "${address}"); then
     awk '!seen[$1]++ { print $1 }' <<<"${entries}"
   else
     has_exit_status "${not_found}" || has_exit_status "${timed_out}"
@@ -26,7 +26,7 @@ look_up_host() {
 
 # Runs a program that looks up a host name. The outage may have taken down a name server too, so the resolver is told to
 # try the next name server after 1 s instead of 5 s.
-call_resolver() {
+run_with_short_dns_timeout() {
   local seconds=$((${WAIT_FACTOR:-1} < 5 ? ${WAIT_FACTOR:-1} : 5))
   RES_OPTIONS="attempts:5 timeout:${seconds}" with_timeout 30 "$@"
 }
@@ -43,7 +43,7 @@ is_name_unknown() {
   local name="$1"
   local error
   # shellcheck disable=SC2016  # expanded by the inner bash
-  error=$(call_resolver bash -c '</dev/tcp/"$0"/"$1"' "${name}" 0 2>&1) || true
+  error=$(run_with_short_dns_timeout bash -c '</dev/tcp/"$0"/"$1"' "${name}" 0 2>&1) || true
   [[ "${error}" =~ 'Name or service not known'|'No address associated' ]]
 }
 

@@ -2,7 +2,7 @@
 
 # Terminates all background jobs. All their processes are suspended first. Otherwise one of them could start a new
 # process, or report the termination of another as a failure.
-stop_jobs() {
+stop_background_jobs() {
   local running pid frozen
   local -a pids
   running=$(jobs -p)

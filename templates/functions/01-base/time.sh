@@ -93,7 +93,7 @@ get_deadline() {
 }
 
 # Prints how long ago a Unix time was, such as "3 h 12 min".
-get_age() {
+format_time_since() {
   local epoch="$1"
   local now
   now=$(date +%s)

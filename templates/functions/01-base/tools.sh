@@ -25,7 +25,7 @@ use_bundled_tools() {
 require_bundled_tool_checksums() {
   local folder="$1" architecture="$2" expected="$3"
   local files found
-  if files=$(describe_file '%p %D %i %s %C@' "${BUNDLED_TOOLS_DIR}"/* 2>&1) \
+  if files=$(get_file_attributes '%p %D %i %s %C@' "${BUNDLED_TOOLS_DIR}"/* 2>&1) \
     && [[ "${PLAN_VERIFIED_TOOLS:-}" == "${expected} ${files}" ]]; then
     return
   fi
@@ -92,7 +92,7 @@ require_etcd_tools() {
 
 # Exits if a tool is older than the given version. The other arguments are a command that prints the tool's version. If
 # that command prints no version, the check passes.
-require_version() {
+require_minimum_version() {
   local minimum="$1" name="$2"
   local version
   version=$(get_tool_version "${@:2}")
@@ -110,8 +110,8 @@ get_tool_version() {
 
 # Exits if jq, openssl or find is unsuitable. GNU's and uutils' find work, but BusyBox's and toybox's lack options.
 require_base_tools() {
-  require_version 1.6 jq --version
-  require_version 1.1 openssl version
+  require_minimum_version 1.6 jq --version
+  require_minimum_version 1.1 openssl version
   if ! has_support_for_options find / -maxdepth 0 -printf ''; then
     die 69 'the find command lacks options that this script needs' 'install coreutils (GNU or uutils) and findutils'
   fi
@@ -128,7 +128,7 @@ require_gnu_tar() {
   if [[ "${version}" != *'GNU tar'* ]]; then
     die 69 "GNU tar is required, found: ${version%%$'\n'*}" "install it in one of these directories: ${PATH}"
   fi
-  require_version 1.29 tar --version
+  require_minimum_version 1.29 tar --version
 }
 
 # Exits if any of the programs below is BusyBox's version, which lacks options that the scripts use. This check runs

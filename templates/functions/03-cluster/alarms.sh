@@ -5,7 +5,7 @@
 get_decimal_member_id() {
   local host="$1"
   local id
-  id=$(get_members | awk -v name="${host}" '$4 == name "" { print $1 }')
+  id=$(get_etcd_members | awk -v name="${host}" '$4 == name "" { print $1 }')
   [[ -n "${id}" ]] && printf '%u\n' "0x${id}"
 }
 

@@ -2,7 +2,7 @@
 etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
 
 # Runs etcdctl with a timeout in seconds. On failure, saves etcdctl's arguments and the calling line numbers in a file.
-# report_failed_read uses that file to name the failed request.
+# exit_after_failed_query uses that file to name the failed request.
 etcdctl_within() {
   local seconds="$1"
   local limit status=0
@@ -25,18 +25,18 @@ add_time_for_name_lookup() {
 
 # Prints ID, PEER_URL, `voter` or `learner`, and NAME for each etcd member. A member that has never started has no name,
 # and is listed as a learner. This parses etcdctl's text output rather than JSON, because jq rounds 64-bit IDs.
-get_members() {
+get_etcd_members() {
   etcdctl_timed member list \
     | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
 }
 
 # Prints the names of etcd's voting members.
-get_voters() { get_members | awk '$3 == "voter" { print $4 }' | sort; }
+get_voters() { get_etcd_members | awk '$3 == "voter" { print $4 }' | sort; }
 
-# Prints the etcd members that have a server's name or peer URL, in the format of get_members.
+# Prints the etcd members that have a server's name or peer URL, in the format of get_etcd_members.
 get_etcd_members_of_host() {
   local host="$1"
-  get_members | awk -v name="${host}" -v url="${PEER_URL_OF["${host}"]}" \
+  get_etcd_members | awk -v name="${host}" -v url="${PEER_URL_OF["${host}"]}" \
     '$4 == name "" || index("," $2 ",", "," url ",")'
 }
 

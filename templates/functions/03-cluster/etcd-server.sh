@@ -1,6 +1,6 @@
 # Starts a standalone etcd on a data directory, and makes it etcdctl's endpoint. The size limits are those of the
 # Control Plane's embedded etcd. The peer port listens only on loopback, so no member of the old cluster can connect.
-# Returns 1 if etcd exits; get_etcd_failure then says why.
+# Returns 1 if etcd exits; get_etcd_fatal_error then says why.
 start_temporary_etcd() {
   local log_file="$1" directory="$2" listen_url="$3" client_url="$4"
   local certificates="${ETCDCTL_CACERT%/*}" megabytes
@@ -55,7 +55,7 @@ is_login_denied() {
 }
 
 # Prints the first fatal error in the log of the temporary etcd, if there is one.
-get_etcd_failure() {
+get_etcd_fatal_error() {
   local log_file="$1"
   jq -nRr 'first(inputs | select(test("^(panic|fatal error): ")),
     (fromjson? | objects | select(.level | IN("panic", "fatal")) | "\(.msg): \(.error // "")"))' "${log_file}"

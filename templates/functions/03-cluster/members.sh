@@ -6,7 +6,7 @@ etcd_http_request() {
 }
 
 # Asks the etcd member at a client URL whether it has a leader. Prints yes, no, or silent if there is no usable answer.
-probe_leader() {
+probe_etcd_has_leader() {
   local client_url="$1"
   local health
   health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") \
@@ -36,7 +36,7 @@ get_revision_from_metrics() {
 
 # Prints an etcd member's revision, read from its peer port. This works even if the member has had no leader since it
 # started. Its client port does not answer in that state.
-get_revision_from_peer() {
+get_revision_from_peer_port() {
   local peer_url="$1"
   etcd_http_request "${DEADLINE_ETCD}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
     | jq -ne 'input.header.revision | numbers' 2>/dev/null
@@ -72,14 +72,14 @@ probe_server() {
 probe_server_at_urls() {
   local api_url="$1" client_url="$2" peer_url="$3"
   local has_leader api_state='silent' voters revision
-  has_leader=$(probe_leader "${client_url}") || return
+  has_leader=$(probe_etcd_has_leader "${client_url}") || return
   if [[ "${has_leader}" == 'silent' ]]; then api_state=$(probe_api "${api_url}" 2) || return; fi
 
   if [[ "${has_leader}" == 'yes' || "${api_state}" == 'serving' ]]; then
     echo serving
   elif voters=$(get_known_voters "${peer_url}"); then
     if [[ "${has_leader}" == 'silent' ]] || ! revision=$(get_revision_from_metrics "${client_url}"); then
-      revision=$(retry_once get_revision_from_peer "${peer_url}") || revision='unknown'
+      revision=$(retry_once get_revision_from_peer_port "${peer_url}") || revision='unknown'
     fi
     echo "running ${revision} ${voters} ${has_leader}"
   else

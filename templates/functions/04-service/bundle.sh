@@ -7,7 +7,7 @@ initialize_from_bundle() {
   find_sudo_process
   require_no_busybox
   cd -- "${SELF%/*}/"
-  if [[ -f SHA256SUMS ]] && ! has_listed_checksums . --ignore-missing SHA256SUMS; then
+  if [[ -f SHA256SUMS ]] && ! has_matching_checksums . --ignore-missing SHA256SUMS; then
     changed=$(list_changed_files) || true
     die 78 "files in this bundle have been changed or are incomplete: ${changed}" 'copy the reviewed bundle again'
   fi

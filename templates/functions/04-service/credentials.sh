@@ -3,17 +3,17 @@
 require_host_and_etcd_credentials() {
   require_expected_host_and_tools
   require_commands 'etcdctl'
-  require_credentials "${DATA_DIR}" "run this script on ${HOST}; on a new machine, run: bash recover.sh"
+  require_own_etcd_credentials "${DATA_DIR}" "run this script on ${HOST}; on a new machine, run: bash recover.sh"
 }
 
 # Exits unless the etcd credentials in the data directory, or in an extracted backup, are this host's own. Exports the
 # credentials for etcdctl.
-require_credentials() {
+require_own_etcd_credentials() {
   local directory="$1" fix="$2"
   local damage
   damage=$(describe_damaged_credentials "${directory}")
   if [[ -n "${damage}" ]]; then
-    require_ca_certificate "${directory}"
+    require_intact_ca_certificate "${directory}"
     die 78 "${damage}" "${fix}"
   elif ! load_credentials "${directory}"; then
     die 78 "${directory}/generated.config.json is missing or has no etcd credentials" "${fix}"
@@ -25,8 +25,8 @@ require_credentials() {
 }
 
 # Exits unless the etcd credentials in a directory can be read. Exports the credentials for etcdctl. Unlike
-# require_credentials, this does not validate them, because check.sh or the previous phase has just done so.
-require_etcd_login() {
+# require_own_etcd_credentials, this does not validate them, because check.sh or the previous phase has just done so.
+require_readable_etcd_credentials() {
   local directory="$1"
   if ! load_credentials "${directory}"; then
     die 78 "${directory}/generated.config.json is missing or has no etcd credentials" 'run bash recover.sh'
@@ -44,7 +44,7 @@ describe_damaged_credentials() {
 }
 
 # Exits if ca.crt is the only damaged credential file. That case has a simple fix: copy the file from any other host.
-require_ca_certificate() {
+require_intact_ca_certificate() {
   local directory="$1"
   local damaged
   damaged=$(list_damaged_credential_files "${directory}")
@@ -96,7 +96,7 @@ require_valid_certificates() {
   require_signed_certificate "${directory}" ca \
     'copy certificates/ca.crt from another host of the cluster or from a backup archive, then run this script again'
   for name in etcd-user etcd-server; do
-    fix=$(get_certificate_fix "${directory}" "${name}")
+    fix=$(get_certificate_repair_advice "${directory}" "${name}")
     require_signed_certificate "${directory}" "${name}" "${fix}"
     certified_key=$(openssl x509 -noout -pubkey -in "${directory}/${name}.crt")
     public_key=$(get_openssl_output pkey -pubout -in "${directory}/${name}.key")
@@ -110,7 +110,7 @@ require_valid_certificates() {
 
 # Prints advice on replacing a bad certificate and its key. The advice is never to restore a whole backup, which would
 # discard this host's newer etcd data. Besides, the scripts refuse to restore while the cluster has quorum.
-get_certificate_fix() {
+get_certificate_repair_advice() {
   local directory="$1" name="$2"
   local record="${DATA_DIR}/plan-recovery/backup" archive=''
   if ! is_one_of "${directory}" certificates "${DATA_DIR}/certificates"; then

@@ -77,7 +77,7 @@ require_possible_recovery_host() {
   if ! is_one_of "${host}" "${SERVERS[@]}"; then
     die 64 "${host} is not a server" "choose from: ${RECOVERY_HOSTS[*]}"
   elif ! is_one_of "${host}" "${RECOVERY_HOSTS[@]}"; then
-    die 64 "this bundle recovers on ${RECOVERY_HOSTS[*]}" "recover on ${host} ${OTHER_BUNDLE_ADVICE}, or else on ${RECOVERY_HOSTS[*]}"
+    die 64 "this bundle can recover only on ${RECOVERY_HOSTS[*]}" "recover on ${host} ${OTHER_BUNDLE_ADVICE}, or else on ${RECOVERY_HOSTS[*]}"
   fi
 }
 

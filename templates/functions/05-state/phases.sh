@@ -3,7 +3,7 @@
 
 # Exits unless phase 1 has finished here with this bundle, and has not been rolled back or superseded.
 # Sets RUN_DIR and RECOVERY_ID.
-continue_current_recovery() {
+require_finished_phase_1() {
   local current
   select_current_recovery_dir
   current=$(get_current_recovery_dir plan-recovery)
@@ -46,7 +46,7 @@ exit_if_phase_done() {
 }
 
 # Exits unless the previous script has finished, and the restored data is still in place.
-require_previous_phase() {
+require_previous_phase_done() {
   local job="$1" script="$2"
   if ! has_finished_job "${RUN_DIR}" "${job}"; then die 78 "${script} has not finished" "run ${script} first"; fi
   if ! is_original_etcd_moved_aside; then

@@ -12,7 +12,7 @@ load_restore_plan() {
   if [[ "${RESTORE[format]:-} ${RESTORE[checksum]:-}" != "restore-plan/1 ${checksum%% *}" ]]; then
     die 78 "${file} is damaged, has been edited, or is not a restore plan" "${fix}"
   elif [[ "${RESTORE[recoveryHost]}" != "${HOST}" ]]; then
-    die 78 "${file} is a plan for ${RESTORE[recoveryHost]}, not ${HOST}" "${fix}"
+    die 78 "${file} is a restore plan for ${RESTORE[recoveryHost]}, not ${HOST}" "${fix}"
   elif [[ "${RESTORE[bundle]}" != "${PLAN}" ]]; then
     die 78 "${file} was made with another bundle" "use that bundle, or ${fix}"
   fi

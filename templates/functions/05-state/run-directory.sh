@@ -44,7 +44,7 @@ generate_recovery_id() {
 
 # Sets PLAN, the bundle's ID, to the ID of the bundle that began the current recovery. Recovery directories are named
 # after PLAN. So a bundle that was recompiled with other timeouts needs the earlier ID to continue that recovery.
-use_plan_id_of_current_recovery() {
+use_bundle_id_of_current_recovery() {
   local directory
   directory=$(get_current_recovery_dir plan-recovery)
   if [[ "${directory}" =~ -[0-9]+$ ]] && is_recovery_of_this_bundle "$(<"${directory}/id")"; then
@@ -56,7 +56,7 @@ use_plan_id_of_current_recovery() {
 # Sets RUN_DIR to this bundle's highest-numbered recovery directory, plan-recovery/PLAN-N. If none exists, N is 1.
 select_latest_recovery_dir() {
   local directory latest=1
-  use_plan_id_of_current_recovery
+  use_bundle_id_of_current_recovery
   for directory in "plan-recovery/${PLAN}"-*; do
     if [[ "${directory#"plan-recovery/${PLAN}-"}" =~ ^[1-9][0-9]*$ ]] && ((BASH_REMATCH[0] > latest)); then
       latest="${BASH_REMATCH[0]}"
@@ -68,7 +68,7 @@ select_latest_recovery_dir() {
 # Sets RUN_DIR to the directory of the latest recovery on this host, provided that this bundle began it. Otherwise uses
 # this bundle's highest-numbered recovery directory.
 select_current_recovery_dir() {
-  use_plan_id_of_current_recovery
+  use_bundle_id_of_current_recovery
   RUN_DIR=$(get_current_recovery_dir plan-recovery)
   if [[ "${RUN_DIR}" != "plan-recovery/${PLAN}"-* ]]; then select_latest_recovery_dir; fi
 }
@@ -163,7 +163,7 @@ get_host_of_recovery() {
 
 # Prints which server was the recovery host in the latest recovery that this host took part in, or nothing. If that
 # recovery's `id` file has been deleted, this falls back on the names of the recovery directories.
-get_recorded_recovery_host() {
+get_latest_recovery_host() {
   local directory host
   directory=$(get_current_recovery_dir "${DATA_DIR}/plan-recovery")
   host=$(get_host_of_recovery "${directory##*/}")
@@ -178,7 +178,7 @@ get_recorded_recovery_host() {
 select_hosts_of_current_recovery() {
   local recorded
   select_local_host
-  recorded=$(get_recorded_recovery_host)
+  recorded=$(get_latest_recovery_host)
   select_recovery_host "${recorded:-${1:-}}"
 }
 
@@ -253,7 +253,7 @@ require_restored_cluster() {
   export ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}"
   if ! is_listening "${RECOVERY_ETCD}"; then die 75 "etcd at ${RECOVERY_ETCD} does not answer" "${finish}"; fi
   if ! { RECOVERY_ID=$(get_recovery_id_from_etcd); } 2>"${SCRATCH}/error"; then
-    require_accepted_login "$(<"${SCRATCH}/error")"
+    require_no_login_or_tls_error "$(<"${SCRATCH}/error")"
     die 75 "etcd at ${RECOVERY_ETCD} does not answer" "run this script again in a minute, or ${finish}"
   fi
   if ! is_recovery_of_this_bundle "${RECOVERY_ID}"; then
@@ -265,7 +265,7 @@ require_restored_cluster() {
 }
 
 # Exits with specific advice if an error from etcdctl shows a rejected password or a failed TLS handshake.
-require_accepted_login() {
+require_no_login_or_tls_error() {
   local error="$1"
   if is_login_denied "${error}"; then
     die 78 "the cluster rejects ${HOST}'s password: authentication failed" "${REJOIN_ADVICE}"

@@ -43,7 +43,7 @@ require_no_concurrent_recovery() {
     if ! poll_until "${DEADLINE_FRESH}" "${host}, which was running in phase 1" \
       'running|stopped' probe_surviving_server "${host}"; then
       die_timed_out "${host} was running in phase 1 and no longer answers, so someone else may be recovering it" \
-        "make sure that nobody is, then run ${PREPARE_SCRIPT} again and confirm that ${host} is fenced"
+        "make sure that nobody else is recovering that host, then run ${PREPARE_SCRIPT} again and confirm that ${host} is fenced"
     fi
   done
 }
@@ -51,7 +51,7 @@ require_no_concurrent_recovery() {
 # Prints `running` if another server's etcd is listening. Otherwise prints the state of that server's service.
 probe_surviving_server() {
   local host="$1"
-  if is_listening "${PEER_URL_OF["${host}"]}"; then echo running; else probe_remote_service "${host}"; fi
+  if is_listening "${PEER_URL_OF["${host}"]}"; then echo running; else probe_remote_control_plane "${host}"; fi
 }
 
 # Exits unless the other servers still have no leader and no majority, and none has newer data. Each of phases 2 to 4
@@ -62,11 +62,11 @@ require_no_other_cluster() {
   local seconds="${1:-}" revision
   assess_quorum_of_servers "${OTHER_SERVERS[*]}" "${seconds}"
   if [[ "${QUORUM_VERDICT}" == 'kept' ]]; then record_old_cluster_leader "${RESTORE[currentRevision]:-}"; fi
-  require_no_leader
+  require_no_etcd_leader
   require_no_majority 'power them off and run this script again, or return to the old cluster with rollback.sh'
   if has_started_restored_cluster; then return 0; fi
   revision=$(<"${RUN_DIR}/revision")
-  require_highest_revision "${revision}"
+  require_no_newer_data_elsewhere "${revision}"
   if has_seen_old_cluster_leader; then
     die 78 'the old cluster has had a leader since phase 1, so a replica may have taken over there' \
       "run ${PREPARE_SCRIPT} again; it keeps the work done so far"
@@ -98,9 +98,9 @@ has_seen_old_cluster_leader() {
 require_local_etcd_still_leaderless() {
   local has_leader absent host listening
   local -a peer_urls=()
-  has_leader=$(probe_leader "${CLIENT_URL}")
+  has_leader=$(probe_etcd_has_leader "${CLIENT_URL}")
   if [[ "${has_leader}" == 'yes' ]]; then
-    die 78 "${HOST} has a leader again: quorum is not lost" 'start the hosts that are still down'
+    die 78 "${HOST} has an etcd leader again: quorum is not lost" 'start the hosts that are still down'
   elif [[ "${has_leader}" == 'silent' ]]; then
     absent=$(get_other_servers_in_state unreachable)
     for host in ${absent}; do peer_urls+=("${PEER_URL_OF["${host}"]}"); done
@@ -110,7 +110,7 @@ require_local_etcd_still_leaderless() {
 }
 
 # Exits unless two runs of check.sh have found the same situation. The arguments are the restore plans of both runs.
-require_same_facts() {
+require_unchanged_situation() {
   local old_plan="$1" new_plan="$2"
   local change
   change=$(jq_compare_facts -nr "${old_plan}" "${new_plan}")

@@ -27,7 +27,7 @@ assess_quorum_from_probes() {
 require_quorum_lost() {
   local source="$1"
   local service_state stop_command fix
-  require_no_leader
+  require_no_etcd_leader
 
   # If the inventory had the wrong ports, a healthy cluster would look unreachable too. So this host counts as down only
   # if its service really is stopped.
@@ -43,7 +43,7 @@ require_quorum_lost() {
   fi
 
   # Rarely: no server can report the voting members
-  if ! is_one_of running "${STATE_OF[@]}" && ! has_marker_file id; then require_no_serving_client; fi
+  if ! is_one_of running "${STATE_OF[@]}" && ! has_marker_file id; then require_no_client_host_api_up; fi
 
   # This host cannot vote if its certificate lacks its new address, because the old members then reject it.
   if is_certificate_for_old_address; then STATE_OF["${HOST}"]='moved'; fi
@@ -60,7 +60,7 @@ require_quorum_lost() {
 
 # Exits if a client host's API is up, which proves that some etcd cluster has a leader. An outdated bundle may list the
 # current servers as client hosts. Without this check, such a bundle would treat their healthy cluster as lost.
-require_no_serving_client() {
+require_no_client_host_api_up() {
   local serving
   serving=$(query_each_in_parallel "${CLIENTS[*]}" print_host_if_serving | paste -sd ' ')
   if [[ -n "${serving}" ]]; then
@@ -99,7 +99,7 @@ assess_quorum_of_servers() {
 }
 
 # Exits if the latest probes have found a server that has a leader, or might have one.
-require_no_leader() {
+require_no_etcd_leader() {
   local host="${QUORUM_HOSTS%% *}"
   if [[ "${QUORUM_VERDICT}" == 'kept' ]] && has_marker_file id; then
     die 78 "${host} has a leader: continuing would cause split brain" \
@@ -131,7 +131,7 @@ require_server_in_inventory() {
 }
 
 # Exits if another running server has, or might have, newer data than this revision.
-require_highest_revision() {
+require_no_newer_data_elsewhere() {
   local revision="$1"
   local running host first=''
   if has_marker_file id; then first='roll back here with rollback.sh, then '; fi

@@ -21,7 +21,7 @@ wait_for_local_control_plane() {
 # useless, for example because too few voting members are running.
 probe_local_control_plane_start() {
   local has_leader api_state='silent' voters
-  has_leader=$(probe_leader "${CLIENT_URL_OF["${HOST}"]}") || return
+  has_leader=$(probe_etcd_has_leader "${CLIENT_URL_OF["${HOST}"]}") || return
   if [[ "${has_leader}" != 'no' ]]; then api_state=$(probe_api "${API_URL_OF["${HOST}"]}" 2) || return; fi
   if [[ "${api_state}" == 'serving' ]]; then
     echo serving
@@ -32,7 +32,7 @@ probe_local_control_plane_start() {
   elif voters=$(get_known_voters "${PEER_URL_OF["${HOST}"]}"); then
     probe_quorum_of_running_voters "${voters}"
   else
-    probe_service_start "${SERVICE_OF["${HOST}"]}"
+    probe_service_starting_or_down "${SERVICE_OF["${HOST}"]}"
   fi
 }
 

@@ -54,7 +54,7 @@ list_backups() {
 }
 
 # Prints the SHA-256 of standard input. openssl is several times faster than sha256sum on most hosts.
-hash_stream() {
+sha256_of_stdin() {
   openssl dgst -sha256 -r | cut -d ' ' -f 1
 }
 
@@ -68,7 +68,7 @@ reject_backup() {
 has_valid_snapshot_checksum() {
   local file="$1" expected actual
   expected=$(tail -c 32 -- "${file}" | od -An -v -tx1 | tr -d ' \n') || abort
-  actual=$(head -c -32 -- "${file}" | hash_stream) || abort
+  actual=$(head -c -32 -- "${file}" | sha256_of_stdin) || abort
   [[ "${actual}" == "${expected}" ]]
 }
 
@@ -105,7 +105,7 @@ get_snapshot_voters() {
 }
 
 # Verifies a bare etcd snapshot or a copy of etcd's database file, and describes it in a new manifest.json.
-open_snapshot() {
+open_bare_snapshot() {
   local file="$1" directory="$2" size created facts voters
   size=$(get_file_size "${file}")
   created=$(get_modification_time "${file}")
@@ -134,7 +134,7 @@ unpack_manifest() {
   local file="$1" archive_head="$2" directory="$3" format cluster
   if ! is_tar_archive_readable tar -xf - -C "${directory}" --occurrence manifest.json manifest.sha256 \
     <"${archive_head}" \
-    || ! has_listed_checksums "${directory}" <"${directory}/manifest.sha256"; then
+    || ! has_matching_checksums "${directory}" <"${directory}/manifest.sha256"; then
     reject_backup "${file}" 'is damaged, or is not a backup: it has no valid manifest'
   fi
   format=$(jq -r .format "${directory}/manifest.json")
@@ -163,7 +163,7 @@ open_archive() {
   checksums=$(jq -r '.files | del(."snapshot.db") | to_entries[] | "\(.value)  \(.key)"' "${manifest}")
   names=$(cut -c 67- <<<"${checksums}")
   if ! is_tar_archive_readable tar -xf "${archive_head}" -C "${directory}" --occurrence --no-recursion \
-    --verbatim-files-from -T - <<<"${names}" || ! has_listed_checksums "${directory}" <<<"${checksums}"; then
+    --verbatim-files-from -T - <<<"${names}" || ! has_matching_checksums "${directory}" <<<"${checksums}"; then
     reject_backup "${file}" 'is truncated or damaged: its certificates and configuration do not match the manifest'
   fi
   rm -- "${archive_head}"
@@ -185,7 +185,7 @@ is_plain_archive() {
 verify_archived_snapshot() {
   local file="$1" directory="$2"
   local checksum
-  checksum=$(stream_snapshot "${file}" "${directory}" 2>/dev/null | hash_stream) \
+  checksum=$(stream_snapshot "${file}" "${directory}" 2>/dev/null | sha256_of_stdin) \
     || reject_if_truncated "${file}" "${directory}" || abort
   require_snapshot_checksum "${file}" "${directory}" "${checksum}"
 }
@@ -225,7 +225,7 @@ open_backup() {
   mkdir -p -- "${directory}"
   format=$(get_backup_format "${file}")
   if [[ "${format}" == 'snapshot' ]]; then
-    open_snapshot "${file}" "${directory}"
+    open_bare_snapshot "${file}" "${directory}"
   else
     open_archive "${file}" "${directory}"
   fi
@@ -253,7 +253,7 @@ extract_snapshot() {
     wait "${extraction}"
   else
     stream_snapshot "${file}" "${directory}" >"${target}" || reject_if_truncated "${file}" "${directory}" || return
-    checksum=$(hash_stream <"${target}") || return
+    checksum=$(sha256_of_stdin <"${target}") || return
     require_snapshot_checksum "${file}" "${directory}" "${checksum}"
   fi
 }

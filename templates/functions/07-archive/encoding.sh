@@ -76,7 +76,7 @@ is_decoder_result_conclusive() {
   local encrypted='age: error: .*(identit|header|nonce|armor|payload|chunk|trailing data|secret key|passphrase)'
   # Rule out an I/O error first. age's message for it can contain a word such as "header", and would look like damage.
   if [[ "${error}" == *'read /dev/stdin: '* ]]; then return 1; fi
-  has_expected_outcome "^[12] .*(${cut_off}|${damaged}|${foreign}|${encrypted})" "${status}" "${error}"
+  has_valid_answer "^[12] .*(${cut_off}|${damaged}|${foreign}|${encrypted})" "${status}" "${error}"
 }
 
 # Succeeds if a backup archive can be decrypted and decompressed to its end. To find out which program fails, this runs

@@ -5,7 +5,7 @@
 #   force     run docker swarm init --force-new-cluster
 #   create    create an empty Swarm, if there is none, and deploy the stack file
 #   replace   leave the Swarm and create an empty Swarm, because this machine's address has changed
-assess_swarm() {
+choose_swarm_action() {
   local node_state
   load_docker_info
   load_swarm_settings
@@ -170,7 +170,7 @@ require_safe_to_force_new_cluster() {
 require_no_other_recovery_in_swarm() {
   local own_node recoveries
   own_node=$(get_docker_info .Swarm.NodeID)
-  recoveries=$(get_nodes | jq -r --arg own "${own_node}" '.[] | select(.ID != $own and .Status.State != "down")
+  recoveries=$(get_swarm_nodes | jq -r --arg own "${own_node}" '.[] | select(.ID != $own and .Status.State != "down")
     | "\(.Spec.Labels["plan.recovery"] | strings) on node \(.ID)"')
   if [[ -n "${recoveries}" ]]; then
     die 78 "another host of this Swarm is being recovered: ${recoveries}" \

@@ -16,7 +16,7 @@ probe_control_plane_image() {
 # Tags the Control Plane's image on this machine, so that its service can start without a registry. The service then
 # asks for NAME:TAG, but Swarm's pull has left the image with only a digest. A failure only causes a warning, because
 # most hosts have a registry.
-tag_own_image() {
+tag_control_plane_image() {
   local image
   if image=$(retry_once probe_control_plane_image); then
     tag_image "${image}"
@@ -30,7 +30,7 @@ tag_own_image() {
 tag_image() {
   local image="$1" tag="${1%@*}"
   local pinned_id tagged_id
-  if [[ "${image}" != *@* ]] || ! has_tag "${image}" || ! has_image "${image}"; then return 0; fi
+  if [[ "${image}" != *@* ]] || ! has_image_tag "${image}" || ! has_image "${image}"; then return 0; fi
   if ! has_image "${tag}"; then
     # When: the image here has a digest, but no tag
     # Change: docker tag <image> <its tag>
@@ -57,7 +57,7 @@ find_local_image() {
   own=$(retry_once probe_control_plane_image)
   recorded=$(get_backup_metadata .image)
   for candidate in ${own} ${recorded}; do
-    if ! has_tag "${candidate}" || ! is_one_of "${candidate%@*}" "${image}" "${image}:latest"; then continue; fi
+    if ! has_image_tag "${candidate}" || ! is_one_of "${candidate%@*}" "${image}" "${image}:latest"; then continue; fi
     if has_image "${candidate}"; then echo "${candidate}" && return; fi
   done
 }
@@ -92,7 +92,7 @@ fetch_images() {
   tag_image "${image}"
   images=$(list_database_images)
   for image in ${images}; do
-    if ! is_in_registry "${image}" 5; then
+    if ! is_image_in_registry "${image}" 5; then
       warn "no registry serves ${image} here, and the Control Plane needs a registry to add an instance. Run serve-images.sh: see no-registry.md"
     elif has_docker_image_pulls_disabled && ! has_image "${image}"; then
       warn "Docker on this machine is configured not to pull images for Swarm services. Before database instances are added here, run: docker pull ${image}"
@@ -105,7 +105,7 @@ fetch_images() {
 fetch_control_plane_image() {
   local image="$1"
   local advice
-  if is_in_registry "${image}"; then
+  if is_image_in_registry "${image}"; then
     # Change: docker pull <image>
     run with_timeout "${DEADLINE_TRANSFER}" 'docker' pull "${image}"
   elif [[ "${image}" == *@* ]] && ! has_version_tag "${image}"; then

@@ -100,9 +100,9 @@ announce_swarm_membership() {
 announce_client_node_replacement() {
   local host="$1"
   local state
-  state=$(probe_service_node "${SERVICE_OF["${host}"]}") || state='' # fails if the node was in an earlier Swarm
+  state=$(probe_service_node_state "${SERVICE_OF["${host}"]}") || state='' # fails if the node was in an earlier Swarm
   if [[ "${state}" == 'ready' ]]; then return 0; fi
-  state=$(probe_client_node "${host}") || state=''
+  state=$(probe_client_swarm_node "${host}") || state=''
   if [[ "${state}" == 'ready as '* ]]; then announce_swarm_node_replacement "${host}"; fi
 }
 
@@ -115,7 +115,7 @@ join_swarm() {
     SWARM_MANAGER="${RECOVERY_MANAGER%:*}:$(get_swarm_setting '.managerPort // 2377')"
   fi
   build_join_request >"${SCRATCH}/swarm-join"
-  tag_own_image # do this first: the image name is read from a container that leaving the Swarm removes
+  tag_control_plane_image # do this first: the image name is read from a container that leaving the Swarm removes
   # Rarely: this machine is in another Swarm, or has moved
   if [[ "${SWARM_MEMBERSHIP}" == 'foreign' ]]; then
     demote_own_swarm_manager
@@ -207,5 +207,5 @@ pin_service_here() {
 probe_recovery_swarm_node() {
   local node
   node=$(get_registered_swarm_node_id "${RECOVERY_HOST}") || return
-  probe_node "${node}"
+  probe_swarm_node_state "${node}"
 }

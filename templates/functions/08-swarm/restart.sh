@@ -10,7 +10,7 @@ restart_stale_clients() {
   local restored deployed host task created_at created
   if ! has_marker_file started; then return; fi
   restored=$(date -r "${RUN_DIR}/started" +%s)
-  deployed=$(get_deployed_hosts "$@")
+  deployed=$(get_hosts_with_swarm_service "$@")
   for host in ${deployed}; do
     task=$(get_running_task "${SERVICE_OF["${host}"]}")
     if [[ -z "${task}" ]] || ! is_registered "${host}"; then continue; fi
@@ -82,7 +82,7 @@ restart_hosts() {
 require_ready_swarm_node() {
   local host="$1"
   if ! poll_until "${DEADLINE_SWARM}" "the Swarm node of ${host}" \
-    ready probe_service_node "${SERVICE_OF["${host}"]}"; then
+    ready probe_service_node_state "${SERVICE_OF["${host}"]}"; then
     die_timed_out "the Swarm node of ${host} is ${LAST_STATE}" \
       "on ${host}: systemctl restart docker; then run this script again"
   fi

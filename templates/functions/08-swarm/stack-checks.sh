@@ -40,7 +40,7 @@ require_valid_stack_syntax() {
   deployed=$(get_nearest_existing_directory "${STACK_PATH%/*}")
   text=$(add_stack_version "${file}")
   error=$(cd -- "${deployed}" && docker_once stack config --compose-file - <<<"${text}" 2>&1 >/dev/null) || status="$?"
-  report_unexpected_outcome "^1 .*(${rejection})|^${unknown_flag} " 'docker stack config' "${status}" "${error}"
+  report_if_malfunction "^1 .*(${rejection})|^${unknown_flag} " 'docker stack config' "${status}" "${error}"
   if ((status != 0 && status != unknown_flag)); then die 78 "Docker rejects the stack file: ${error}" "${fix}"; fi
 }
 
@@ -96,7 +96,7 @@ require_stack_env_matches_inventory() {
   changed=$(grep -vxFf /dev/fd/4 4<<<"${environment}" <<<"${running}") || has_exit_status 1 || abort
   if [[ -n "${changed}" ]]; then
     changed=$(cut -d = -f 1 <<<"${changed}" | paste -sd ' ')
-    warn "the stack file differs from the backed-up Control Plane in these variables: ${changed}"
+    warn "these variables differ between the stack file and the backed-up Control Plane: ${changed}"
   fi
 }
 
@@ -118,7 +118,7 @@ require_usable_stack_image() {
   fi
 
   local_image=$(find_local_image "${image}")
-  if { ! is_rehearsing_as_new_machine && [[ -n "${local_image}" ]]; } || is_in_registry "${image}"; then
+  if { ! is_rehearsing_as_new_machine && [[ -n "${local_image}" ]]; } || is_image_in_registry "${image}"; then
     return
   elif [[ -n "${local_image}" ]]; then
     warn "a new machine also needs the image ${image}, which this host cannot pull from any registry without a login. To keep a copy with your backups, see no-registry.md"

@@ -1,7 +1,7 @@
 # Exits unless there is a Docker stack file that can be deployed. The argument `reason` says why one is needed.
 require_usable_stack_file() {
   local reason="$1"
-  find_stack_source "${STACK_PATH}"
+  locate_stack_file "${STACK_PATH}"
   if [[ ! -s "${STACK_SOURCE}" ]]; then
     die 78 "${reason}, and there is no stack file to deploy" "copy it to ${STACK_PATH}, then run this script again"
   fi
@@ -10,7 +10,7 @@ require_usable_stack_file() {
 
 # Sets STACK_SOURCE to the path of a Docker stack file. Looks on this machine first, then in the backup that is being
 # restored, and then in the local backups, newest first.
-find_stack_source() {
+locate_stack_file() {
   local file="$1"
   local backups backup
   for STACK_SOURCE in "${file}" "${SCRATCH}/backup/stack.yaml"; do
@@ -96,7 +96,7 @@ add_stack_version() {
 get_service_node_constraints() {
   local deployed host
   local -a stack_services=()
-  deployed=$(get_deployed_hosts "${HOSTS[@]}")
+  deployed=$(get_hosts_with_swarm_service "${HOSTS[@]}")
   if [[ -z "${deployed}" ]]; then return 0; fi
   for host in ${deployed}; do stack_services+=("${SERVICE_OF["${host}"]}"); done
   docker_retry service inspect "${stack_services[@]}" | jq -r --arg prefix "${STACK}_" '.[].Spec
@@ -138,7 +138,7 @@ get_corrected_stack() {
 # Sets PINS to each service's current Swarm node. If the stack file is outdated, sets CORRECTED_STACK to a corrected
 # text. An outdated file pins services to replaced Swarm nodes, so deploying it would stop those servers and risk
 # quorum.
-assess_stack_file() {
+compute_stack_file_corrections() {
   PINS=$(get_service_node_constraints)
   CORRECTED_STACK=''
   if [[ ! -s "${STACK_PATH}" ]]; then return; fi
@@ -202,7 +202,7 @@ report_image_changes() {
   local file="$1"
   local stack deployed host images running previous next
   stack=$(read_stack_file "${file}")
-  deployed=$(get_deployed_hosts "${HOSTS[@]}")
+  deployed=$(get_hosts_with_swarm_service "${HOSTS[@]}")
   for host in ${deployed}; do
     next=$(get_stack_image "${stack}" "${SERVICE_OF["${host}"]}")
     if [[ -z "${next}" || "${next}" == *'$'* ]]; then continue; fi # the image depends on a shell variable
@@ -211,7 +211,7 @@ report_image_changes() {
     read -r running previous <<<"${images}"
     if is_one_of "${next}" "${running}" "${previous}"; then
       continue
-    elif is_one_of "${running%@*}" "${next}" "${next}:latest" && has_tag "${running}"; then
+    elif is_one_of "${running%@*}" "${next}" "${next}:latest" && has_image_tag "${running}"; then
       remind "before the next deploy, give the image on ${host} the name that the stack file uses. Run there: docker tag ${running} ${next}"
     else
       remind "before the next deploy, check the image of ${host}: it runs ${running}, but ${file} has ${next}. Correct the file, or pull or load that image there"

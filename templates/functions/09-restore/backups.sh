@@ -11,7 +11,7 @@ require_no_newer_backup() {
     if [[ "${revision}" == 'unknown' ]]; then
       warn "could not read the revision of ${path}, so that backup is not considered"
     elif [[ -n "${path}" ]] && ((revision > restored)); then
-      age=$(get_age "${created}")
+      age=$(format_time_since "${created}")
       info "To discard the changes that only this backup has, run: bash recover.sh --from ${DATA_DIR@Q}/etcd"
       die 78 "the backup ${path} is newer than the data to restore: revision ${revision} (age: ${age}), against ${restored}" \
         "restore the backup: bash recover.sh --from ${path@Q}"
@@ -33,7 +33,7 @@ die_offering_backups() {
   fi
   while IFS=$'\t' read -r revision created path; do
     if [[ -z "${path}" ]]; then continue; fi
-    age=$(get_age "${created}")
+    age=$(format_time_since "${created}")
     info "Backup: revision ${revision}, age ${age}: ${path}"
     if [[ -z "${best}" ]]; then best="${path}"; fi
   done <<<"${backups}"

@@ -4,9 +4,9 @@ install_credentials() {
   record_machine_id
   if ! has_generated_config . && [[ ! -d etcd/member ]]; then create_marker_file new-machine; fi
   for name in certificates generated.config.json; do
-    archived=$(cd -- "${CREDENTIALS_DIR}" && get_checksums "${name}")
+    archived=$(cd -- "${CREDENTIALS_DIR}" && list_file_checksums "${name}")
     installed=''
-    if [[ -e "${name}" ]]; then installed=$(get_checksums "${name}"); fi
+    if [[ -e "${name}" ]]; then installed=$(list_file_checksums "${name}"); fi
     if [[ "${installed}" == "${archived}" ]]; then continue; fi
     set_aside "${name}"
     # Change: write ${name} (from the backup)
@@ -15,7 +15,7 @@ install_credentials() {
   install_archived_files
 }
 
-get_checksums() {
+list_file_checksums() {
   local path="$1"
   find "${path}" -type f -exec sha256sum -- '{}' + | sort
 }

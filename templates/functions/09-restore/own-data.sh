@@ -68,13 +68,13 @@ copy_leaderless_etcd_data() {
 skip_newest_raft_snapshot() {
   local copy="$1"
   local failure newest
-  failure=$(get_etcd_failure "${RUN_DIR}/etcd.log")
+  failure=$(get_etcd_fatal_error "${RUN_DIR}/etcd.log")
   require_etcd_error_about_data "${failure}"
   newest=$(find "${copy}/member/snap" -name '*.snap' | sort | tail -n 1)
   if [[ -z "${newest}" || "${failure}" != *snapshot* ]]; then
     die_of_unusable_data "etcd cannot read this host's data: ${failure}"
   fi
-  info "etcd reports: ${failure}. Retrying on the copy without ${newest##*/}"
+  info "etcd reports: ${failure}. Retrying on the copied data without the Raft snapshot ${newest##*/}"
   run mv -- "${newest}" "${newest}.aside"
 }
 

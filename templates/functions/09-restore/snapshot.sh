@@ -22,7 +22,7 @@ prepare_snapshot() {
   # script need not verify the snapshot again.
   # shellcheck disable=SC2034  # not every script restores
   if [[ "${origin}" == "${DATA_DIR}/etcd" || -e "${SCRATCH}/backup/decoders" ]]; then IS_SNAPSHOT_VERIFIED='yes'; fi
-  require_highest_revision "${revision}"
+  require_no_newer_data_elsewhere "${revision}"
   if is_planned save-snapshot; then
     backups=$(list_backups_in_restore_plan)
     if [[ -z "${RESTORE[--from]:-}" ]]; then require_no_newer_backup "${revision}" "${backups}"; fi

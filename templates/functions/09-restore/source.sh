@@ -6,7 +6,7 @@ require_recoverable_host() {
   local directory="${1:-${DATA_DIR}}"
   require_enough_virtual_memory
   require_etcd_tools 'etcd' 'etcdctl' 'etcdutl'
-  require_credentials "${directory}" "restore a backup archive of ${HOST}: bash recover.sh --from FILE"
+  require_own_etcd_credentials "${directory}" "restore a backup archive of ${HOST}: bash recover.sh --from FILE"
   require_valid_certificates "${directory}/certificates"
   # A new address need not be in the certificate yet, because phase 3 signs a new certificate for it.
   if ! has_own_address_changed; then require_address_in_certificate "${directory}/certificates"; fi
@@ -164,7 +164,7 @@ require_usable_restore_source() {
   if [[ -n "${BACKUP_FILE}" ]]; then require_room_to_restore; fi
   if [[ "${SOURCE}" == 'backup' ]]; then
     require_installed_version_fits_backup
-    require_highest_revision "${BACKUP_REVISION}"
+    require_no_newer_data_elsewhere "${BACKUP_REVISION}"
     require_backup_voters_fenced
     own_revision=$(get_own_revision)
     if ((${own_revision:-0} > BACKUP_REVISION)); then
@@ -179,7 +179,7 @@ require_usable_restore_source() {
       own_revision=$(get_own_revision)
       if ((BACKUP_REVISION > ${own_revision:-0})); then require_installed_version_fits_backup; fi
     elif [[ "${REVISION_OF["${HOST}"]}" != 'unknown' ]]; then
-      require_highest_revision "${REVISION_OF["${HOST}"]}"
+      require_no_newer_data_elsewhere "${REVISION_OF["${HOST}"]}"
       if ! is_own_data_requested; then require_no_newer_backup "${REVISION_OF["${HOST}"]}" "${LOCAL_BACKUPS}"; fi
     fi
   fi

@@ -106,7 +106,7 @@ list_stopped_instances() {
 # The object is kept in etcd because a node's spec can contain secrets, and because it must outlive this host.
 get_removal_state() {
   local database="$1" database_file="$2"
-  get_record "plan-recovery/removed/${database}" \
+  get_etcd_value "plan-recovery/removed/${database}" \
     | jq -sc --slurpfile database "${database_file}" '$database[0].created_at as $created_at
       | map(select(.created_at == $created_at))[0] // {$created_at, hosts: {}}'
 }
@@ -223,7 +223,7 @@ record_preexisting_failures() {
 }
 
 # Exits unless the databases that --database names exist. If that option is given, limits DATABASES to them.
-select_databases() {
+select_named_databases() {
   local named="${OPTIONS[--database]:-}"
   local database
   local -a selected=()

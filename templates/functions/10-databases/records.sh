@@ -42,7 +42,7 @@ get_keys_below() {
 }
 
 # Prints the value of an etcd key, or nothing if the key is missing. Fails if etcd does not answer.
-get_record() {
+get_etcd_value() {
   local key="$1"
   etcdctl_timed get --print-value-only "${key}"
 }

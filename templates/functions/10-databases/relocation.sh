@@ -2,7 +2,7 @@
 
 # Exits unless this host's new address, if it has one, is not in use by another host. Another host may have moved to
 # that address, or may have joined the cluster with it.
-require_free_address() {
+require_new_address_unused() {
   local owner
   if ! has_moved "${HOST}"; then return 0; fi
   owner=$(jq -r --arg host "${HOST}" --arg address "${ADDRESS}" \

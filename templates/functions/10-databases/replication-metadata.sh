@@ -18,7 +18,7 @@ get_node_replication_metadata() {
 # The result is {NODE: METADATA}, or {} if nothing has been saved.
 get_saved_node_metadata() {
   local database="$1"
-  get_record "plan-recovery/baselines/${database}" | base64 -d | gzip -cdf | jq -sc 'add // {}'
+  get_etcd_value "plan-recovery/baselines/${database}" | base64 -d | gzip -cdf | jq -sc 'add // {}'
 }
 
 # Reads each node's replication metadata from standard input, and saves it in etcd, so that a rebuilt node can later be

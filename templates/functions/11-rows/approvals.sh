@@ -6,7 +6,7 @@
 # Prints the --approve IDs that have already been applied to a database, as a JSON array. Fails if etcd does not answer.
 get_used_approval_ids() {
   local database="$1"
-  retry_once get_record "plan-recovery/approvals/${database}" | jq -sc 'add // []'
+  retry_once get_etcd_value "plan-recovery/approvals/${database}" | jq -sc 'add // []'
 }
 
 # Records in etcd that these --approve IDs (a JSON array) have been applied, so that they cannot approve anything again.

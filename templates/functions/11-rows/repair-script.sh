@@ -12,7 +12,7 @@ require_valid_repair_options() {
 }
 
 # Prints the nodes that an option names for one database, separated by commas. The option has the form DB=NODE,DB=NODE.
-get_node_from_option() {
+get_nodes_in_option() {
   local flag="$1" database="$2"
   if [[ -z "${OPTIONS["${flag}"]:-}" ]]; then return 0; fi
   jq -Rr --arg database "${database}" '[. / "," | .[] / "=" | select(.[0] == $database)[1]] | unique | join(",")' \
@@ -24,7 +24,7 @@ get_node_from_option() {
 get_source_of_truth() {
   local database="$1" nodes="$2"
   local source choices
-  source=$(get_node_from_option --source-of-truth "${database}")
+  source=$(get_nodes_in_option --source-of-truth "${database}")
   # shellcheck disable=SC2016  # a jq variable
   if [[ -n "${source}" ]] && ! is_true --arg source "${source}" 'index($source)' <<<"${nodes}"; then
     choices=$(jq -r --arg database "${database}" 'map("\($database)=\(.)") | join(" or ")' <<<"${nodes}")

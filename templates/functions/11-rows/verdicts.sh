@@ -4,7 +4,7 @@
 # Prints the saved result of a database's last row comparison, or {} if there is none. jq_build_verdict describes it.
 get_comparison_result() {
   local database="$1"
-  retry_once get_record "plan-recovery/verdicts/${database}" | jq -sc 'add // {}' || die_etcd_unreadable
+  retry_once get_etcd_value "plan-recovery/verdicts/${database}" | jq -sc 'add // {}' || die_etcd_unreadable
 }
 
 save_comparison_result() {

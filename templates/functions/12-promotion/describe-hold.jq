@@ -56,11 +56,11 @@ else
     "WARNING: \(.scope) stays read-only until \(.missing | names) is back, because it may have newer commits",
     "  Start it, and run bash recover.sh on its host"
   end,
-  (select(.was_paused) | "  Patroni was paused, so a primary there may still accept writes. Make sure that it is off"),
+  (select(.was_paused) | "  Patroni was paused, so a primary on an absent host may still accept writes. Make sure that it is off"),
   (select(.synchronous and .fenced != [])
     | "  With this synchronous_mode, the only instances that are sure to have every acknowledged commit are: \(.synchronous | join(" and "))"),
   (.missing | map(select(.host | . != $recovery_host and IN($replaceable / "\n" | .[]))) | select(. != [])
-    | "  If its disk is lost for good, run on \($recovery_host): bash recover.sh --replace \(hosts)"),
+    | "  If the disk of the absent host is lost for good, run on \($recovery_host): bash recover.sh --replace \(hosts)"),
   (select(.missing != .returning or .answered != [])
     | "  To promote without it: bash recover.sh --promote \(.database)", "  \(.missing | describe_loss)")
 end

@@ -147,7 +147,7 @@ make_promoted_node_writable() {
 probe_promoted_primary() {
   local scope="$1"
   local leader
-  leader=$(get_record "/patroni/${scope}/leader") || return
+  leader=$(get_etcd_value "/patroni/${scope}/leader") || return
   ask_instances 30 "${scope%%:*}" postgres "${leader:-none}" state "${SQL_INSTANCE_STATE}" \
     | jq -r 'keys[0] as $leader | .[].state
       | if .is_primary then "primary \($leader) \(.history) \(.awaited_standbys // "")" else "not promoted" end'

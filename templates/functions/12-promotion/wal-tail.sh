@@ -50,7 +50,7 @@ probe_wal_after_promotion_lsn() {
   last="${segments[-1]##*/}"
   records=$(read_wal "${instance}" "${directory}" --limit 1 --start "${earlier}" "${before}" "${last}" 2>&1) \
     || status=$?
-  report_unexpected_outcome "${unreadable}" 'pg_waldump' "${status}" "${records}"
+  report_if_malfunction "${unreadable}" 'pg_waldump' "${status}" "${records}"
   if ((status != 0)); then
     debug "could not read the WAL in ${directory}: ${records}"
     echo possible
@@ -58,7 +58,7 @@ probe_wal_after_promotion_lsn() {
   fi
   { records=$(read_wal "${instance}" "${directory}" --rmgr Transaction --start "${start}" "${first}" "${last}"); } \
     2>"${SCRATCH}/wal-error" || status=$?
-  report_unexpected_outcome "${unreadable}" 'pg_waldump' "${status}" "$(<"${SCRATCH}/wal-error")"
+  report_if_malfunction "${unreadable}" 'pg_waldump' "${status}" "$(<"${SCRATCH}/wal-error")"
   if [[ "${first}" != "${before}" ]] && { [[ "${last}" == "${before}" ]] || is_unused_segment "${wal}/${first}"; }; then
     stop="${position}" # the WAL ends exactly at a segment boundary, and the next segment is unused
   elif ((status == 0)); then

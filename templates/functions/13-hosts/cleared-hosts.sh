@@ -57,7 +57,7 @@ announce_dropped_instances() {
   work=$(list_pending_instance_cleanup "${records}")
   if [[ -z "${work}" ]]; then return 0; fi
   directories=$(list_dropped_instance_directories "${records}")
-  announce_old_instances "${directories}"
+  announce_instances_set_aside "${directories}"
   announce_planned_effect "${HOST}" ready-for-copies 'is marked as ready to get its dropped instances back. A later step copies them from other nodes'
 }
 

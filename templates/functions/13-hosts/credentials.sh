@@ -6,7 +6,7 @@
 # writes them, even if no script is running on this host then. New files in certificates/ inherit the attribute.
 # generated.config.json must exist to get the attribute, so an empty placeholder is created. The Control Plane treats
 # the placeholder like a missing file, and overwrites it in place, which keeps the attribute.
-make_credentials_synchronous() {
+enable_sync_writes_for_credentials() {
   local owner="${OWNER/#reference/--reference=.}"
   # When: the host has no certificates
   if [[ ! -e certificates ]]; then

@@ -31,7 +31,7 @@ prepare_host_to_join_as_new() {
   record_machine_id
   create_marker_file cleared
   set_aside "$@"
-  make_credentials_synchronous
+  enable_sync_writes_for_credentials
 }
 
 # Joins the uninitialized Control Plane at the given URL to the cluster. The join token is passed on without being

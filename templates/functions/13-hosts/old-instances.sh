@@ -22,7 +22,7 @@ exit_if_any_is_mount_point() {
 }
 
 # Tells the operator, for the confirmation prompt, that the data of these dropped instances will be set aside.
-announce_old_instances() {
+announce_instances_set_aside() {
   local directories="$1"
   local directory
   while IFS= read -r directory && [[ -n "${directory}" ]]; do
@@ -36,7 +36,7 @@ announce_joining_as_new_host() {
   local directories
   if has_generated_config .; then announce_planned_effect "${HOST}" set-aside 'has old Control Plane data, which is set aside'; fi
   directories=$(list_instance_directories)
-  announce_old_instances "${directories}"
+  announce_instances_set_aside "${directories}"
   announce_planned_effect databases uninterrupted "are not interrupted. Copying their instances to ${HOST} is a later step"
 }
 
@@ -57,7 +57,7 @@ set_instances_aside() {
   if [[ -n "${listing}" ]]; then mapfile -t directories <<<"${listing}"; fi
   for directory in "${directories[@]}"; do
     target="${directory%/*}/.before-${RECOVERY_ID}"
-    stop_old_instance "${directory##*/}"
+    ensure_old_instance_stopped "${directory##*/}"
     if [[ -e "${directory}" ]]; then
       run mkdir -p -- "${target}"
       # Change: mv <an old instance's directory> <next to it>/.before-${RECOVERY_ID}/...

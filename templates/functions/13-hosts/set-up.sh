@@ -14,7 +14,7 @@ get_timer_state() {
   read_etcd get --print-value-only "plan-recovery/set-up/${host}"
 }
 
-save_set_up_state() {
+save_timer_state() {
   local host="$1" state="$2"
   # Change: etcdctl put plan-recovery/set-up/${host}
   run etcdctl_timed put "plan-recovery/set-up/${host}" <<<"${state}"
@@ -25,7 +25,7 @@ has_backup_timer() { [[ -e "/etc/systemd/system/plan-${CLUSTER}-${HOST}-snapshot
 # Succeeds if this server should have backup and monitoring timers, but still lacks them. The argument `state` is the
 # value of its etcd key plan-recovery/set-up/HOST. The timers can be missing even if the key says `installed`. That
 # happens if the recovery host is a new machine: it was never removed, so its key never became `pending`.
-is_set_up_due() {
+is_missing_timers() {
   local state="$1"
   [[ "${state}" == 'pending' ]] || { [[ "${state}" == 'installed' ]] && ! has_backup_timer; }
 }
@@ -39,7 +39,7 @@ record_replacement_needs_timers() {
   state=$(get_timer_state "${host}")
   if [[ "${state}" == 'installed' ]] || { [[ -z "${state}" ]] && has_backup_timer; }; then
     # When: that server had backup timers
-    save_set_up_state "${host}" pending
+    save_timer_state "${host}" pending
   fi
 }
 
@@ -48,15 +48,15 @@ record_replacement_needs_timers() {
 record_timers_wanted() {
   local state
   state=$(get_timer_state "${HOST}")
-  if is_set_up_due "${state}"; then state='pending'; else state='installed'; fi
-  save_set_up_state "${HOST}" "${state}"
+  if is_missing_timers "${state}"; then state='pending'; else state='installed'; fi
+  save_timer_state "${HOST}" "${state}"
 }
 
 # Records in etcd that this server's backup timers were removed on purpose, so that a recovery does not install them
 # again. The timers may be removed while etcd is down, so a failure only causes a warning.
 record_timers_removed() {
   export ETCDCTL_ENDPOINTS="${CLIENT_URL_OF["${HOST}"]}"
-  if ! load_credentials "${DATA_DIR}" || ! save_set_up_state "${HOST}" removed; then
+  if ! load_credentials "${DATA_DIR}" || ! save_timer_state "${HOST}" removed; then
     warn 'could not record the removal of the timers in etcd, so a recovery may install them again. Repeat this command once etcd is up'
   fi
 }

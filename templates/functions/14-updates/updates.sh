@@ -24,7 +24,7 @@ send_database_update() {
     record_cancelled_task_resources "${database}"
     record_pending_update "${database}" "${kind}"
     info "Sending the update of ${database}"
-    task=$(run_api_task POST "/v1/databases/${database}${query:+?${query}}" "${directory}/${kind}.json")
+    task=$(start_api_task POST "/v1/databases/${database}${query:+?${query}}" "${directory}/${kind}.json")
     # shellcheck disable=SC2016  # jq variables
     edit_removal_state "${database}" --arg task "${task}" '.update.task = $task'
     get_control_plane_etcd_value "/database_specs/${database}" >"${directory}/stored.json"

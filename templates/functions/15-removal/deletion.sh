@@ -115,7 +115,7 @@ delete_database_through_api() {
   local task
   remove_psql_service "${database}"
   # Irreversible: DELETE ${RECOVERY_API}/v1/databases/${database}?force=true
-  task=$(run_api_task DELETE "/v1/databases/${database}?force=true")
+  task=$(start_api_task DELETE "/v1/databases/${database}?force=true")
   wait_for "${DEADLINE_TASK}" "the deletion of ${database}" "add --cancel-task ${database}" \
     'absent|failed' probe_database_state "${database}"
   if [[ "${LAST_STATE}" == 'failed' ]]; then

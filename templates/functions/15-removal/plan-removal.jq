@@ -24,4 +24,4 @@ def names: join(", ");
   else {action: "repair", text: "If one of \($survivors | names) has missed commits, start the repair script"} end,
   {action: "remove", is_irreversible: true,
     details: (describe_update($request; $query) + describe_slot_correction($dropped)),
-    text: (if $dropped == [] then "Drop what was on \($hosts | names)" else "Drop node \($dropped | names)" end)}]}
+    text: (if $dropped == [] then "Drop the instances and services on \($hosts | names)" else "Drop node \($dropped | names)" end)}]}

@@ -9,7 +9,7 @@
 get_node_to_rebuild() {
   local database="$1"
   local node
-  node=$(get_node_from_option --rebuild "${database}")
+  node=$(get_nodes_in_option --rebuild "${database}")
   if [[ -n "${node}" ]] && ! has_marker_file "dropped.${database}.${node}"; then echo "${node}"; fi
 }
 
@@ -18,7 +18,7 @@ get_node_to_rebuild() {
 warn_if_node_already_rebuilt() {
   local database="$1"
   local node
-  node=$(get_node_from_option --rebuild "${database}")
+  node=$(get_nodes_in_option --rebuild "${database}")
   if [[ -z "${node}" ]]; then return 0; fi
   warn "${database}:${node} has been rebuilt before, so --rebuild is ignored. To rebuild it again, first run: \
 rm -f ${DATA_DIR@Q}/${RUN_DIR}/dropped.${database}.${node}"

@@ -122,7 +122,7 @@ plan_lost_host_removals() {
       DELETIONS+=("${database}")
     elif [[ -n "${hosts}" ]]; then
       if [[ -n "${lost}" ]]; then without_data+=("${database}"); fi
-      plan_removal "${database}" "${hosts}" 'add --also'
+      plan_host_removal "${database}" "${hosts}" 'add --also'
       if is_awaiting_promotion "${database}"; then promoting+=("${database}"); else REMOVALS+=("${database}"); fi
     fi
   done
@@ -139,7 +139,7 @@ plan_lost_host_removals() {
 # Plans and validates the removal of hosts from one database. Writes the plan to removal-plan.json (see
 # jq_plan_removal), and the body of the API request to removal.json. All lost hosts must leave in the same update,
 # because an update that removed only one would wait forever for the others.
-plan_removal() {
+plan_host_removal() {
   local database="$1" hosts="$2" fix_for_lost_host="$3"
   local directory="${SHARED_SCRATCH}/databases/${database}"
   local rebuilt
@@ -164,7 +164,7 @@ plan_removal() {
   require_nodes_can_be_rebuilt "${database}" "${hosts}"
 }
 
-# Prints the result of a jq filter on removal-plan.json, which plan_removal has written for the database.
+# Prints the result of a jq filter on removal-plan.json, which plan_host_removal has written for the database.
 read_removal_plan() {
   local database="$1" filter="$2"
   local directory="${SHARED_SCRATCH}/databases/${database}"
@@ -285,7 +285,7 @@ describe_host_removal_plan() {
 }
 
 # Takes the lost hosts out of one database, by carrying out the actions in its removal-plan.json.
-remove_database_hosts() {
+remove_hosts_from_database() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"
   local removed lost actions action
@@ -392,7 +392,7 @@ remove_host_from_cluster() {
     # Change: etcdctl del plan-recovery/retired/${host}
     run etcdctl_timed del "plan-recovery/retired/${host}"
     # Irreversible: DELETE ${RECOVERY_API}/v1/hosts/${host}
-    task=$(run_api_task DELETE "/v1/hosts/${host}")
+    task=$(start_api_task DELETE "/v1/hosts/${host}")
   fi
   if [[ -n "${task}" ]]; then # Control Plane 0.6 removes a host without a task.
     wait_for_task "the removal of ${host}" "/v1/hosts/${host}/tasks/${task}"

@@ -16,7 +16,7 @@ add_hosts_back_to_database() {
     # the spec since it was loaded. A needless reload would hide such an edit.
     is_update=$(read_current_action 'has("request")')
     if [[ "${is_update}" == 'true' ]]; then load_database "${database}"; fi
-    observe_addition "${database}" "${known}"
+    write_addition_facts "${database}" "${known}"
     plan_addition_actions "${database}"
     action=$(read_current_action '.action // empty')
   done
@@ -29,7 +29,7 @@ apply_action() {
   case "${action}" in
     remove)
       # Rarely: the recovery host is a new machine, or a node is rebuilt
-      remove_database_hosts "${database}"
+      remove_hosts_from_database "${database}"
       ;;
     withdraw)
       # Rarely: an earlier attempt has failed

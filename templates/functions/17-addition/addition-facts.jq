@@ -1,5 +1,5 @@
 # Helpers for planning how removed hosts are added back to a database. Their input is the output of
-# observe_addition. The input's field `record` comes from etcd. It lists each removed host's nodes and
+# write_addition_facts. The input's field `record` comes from etcd. It lists each removed host's nodes and
 # services, and the progress of adding them back.
 include "closing-rule";
 include "slot-names";

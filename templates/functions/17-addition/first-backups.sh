@@ -37,7 +37,7 @@ start_first_backup() {
     echo '{"type": "full"}' >"${directory}/backup.json"
     if ((running > 0)); then query='?force=true'; fi
     # Change: POST ${RECOVERY_API}/v1/databases/${database}/nodes/<node>/backups...
-    task=$(run_api_task POST "/v1/databases/${database}/nodes/${node}/backups${query}" "${directory}/backup.json")
+    task=$(start_api_task POST "/v1/databases/${database}/nodes/${node}/backups${query}" "${directory}/backup.json")
     # shellcheck disable=SC2016  # jq variables
     edit_removal_state "${database}" --arg node "${node}" --arg task "${task}" '.backup_tasks[$node] = $task'
   fi

@@ -21,13 +21,13 @@ plan_lost_instance_removals() {
     elif [[ -z "${lost}" ]]; then
       rebuilt=$(get_node_to_rebuild "${database}")
       if [[ -z "${rebuilt}" ]]; then continue; fi
-      plan_removal "${database}" '' 'run recover.sh --replace'
+      plan_host_removal "${database}" '' 'run recover.sh --replace'
       REMOVALS+=("${database}")
     elif is_true --arg host "${HOST}" 'all(.instances[]; .host_id == $host or .state == "stopped")' \
       "${directory}/database.json"; then
       warn "skipping database ${database}: no other host has a running instance to copy from"
     else
-      plan_removal "${database}" "${HOST}" 'run recover.sh --replace'
+      plan_host_removal "${database}" "${HOST}" 'run recover.sh --replace'
       without_data+=("${database}")
       REMOVALS+=("${database}")
     fi
@@ -84,7 +84,7 @@ plan_adding_hosts_back() {
   known=$(jq -sc --argjson is_patroni_outdated "${is_outdated}" \
     '.[0] + {removal: .[1], update: (.[2] // .[3].update), $is_patroni_outdated, last_transition: 0}' - \
     "${directory}/record.json" <<<"${observation} ${removal} ${update:-null}")
-  observe_addition "${database}" "${known}"
+  write_addition_facts "${database}" "${known}"
   plan_addition_actions "${database}"
   awaited=$(read_addition_plan "${database}" '.awaited_hosts | join(", ")')
   if [[ -n "${awaited}" ]]; then
@@ -116,11 +116,11 @@ probe_patroni_lacks_voter() {
 #   removal                  the plan for instances that must be removed first: see jq_plan_removal
 #   last_transition          the last row of the table in jq_plan_addition that this run has applied
 #   the hosts and options    see jq_observe_hosts
-observe_addition() {
+write_addition_facts() {
   local database="$1" known="$2"
   local directory="${SHARED_SCRATCH}/databases/${database}"
   local unchecked
-  unchecked=$(get_node_from_option --open-node "${database}")
+  unchecked=$(get_nodes_in_option --open-node "${database}")
   jq_observe_addition -nc --arg cancelling "${OPTIONS['--cancel-task']:-}" --arg unchecked "${unchecked}" \
     - "${directory}"/{request,database,record}.json <<<"${known}" >"${directory}/observation.json"
 }

@@ -7,7 +7,7 @@
 should_open_unchecked() {
   local database="$1" nodes="$2"
   local named node
-  named=$(get_node_from_option --open-node "${database}") || abort
+  named=$(get_nodes_in_option --open-node "${database}") || abort
   for node in ${nodes}; do is_listed "${node}" "${named}" || return; done
   [[ -n "${nodes}" ]]
 }

@@ -223,7 +223,7 @@ delete_restore_request() {
 
 # Prints the databases that this run will restore from a backup and then extend with more nodes. A further node can be
 # added only if one of its hosts has already joined the cluster.
-list_multi_node_restores() {
+list_restores_that_add_nodes() {
   local database directory
   for database in "${DATABASES_TO_RESTORE[@]}"; do
     directory="${SHARED_SCRATCH}/databases/${database}"
@@ -272,7 +272,7 @@ start_database_restore() {
   record_closed_nodes "${database}" "${closed}"
   add_post_init_script "${directory}/creation.json" >"${SCRATCH}/restore-request.json"
   # Change: POST ${RECOVERY_API}/v1/databases (with restore_config)
-  run_api_task POST /v1/databases "${SCRATCH}/restore-request.json"
+  start_api_task POST /v1/databases "${SCRATCH}/restore-request.json"
 }
 
 # Tells the operator the time of the last restored commit, because later commits are lost.

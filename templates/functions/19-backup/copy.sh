@@ -26,7 +26,7 @@ require_valid_recipients() {
   local error status=0
   require_commands age
   error=$(age --encrypt "${@/#/--recipient=}" </dev/null 2>&1 >/dev/null) || status=$?
-  report_unexpected_outcome '^1 .*(recipient|plugin)' 'age' "${status}" "${error}"
+  report_if_malfunction '^1 .*(recipient|plugin)' 'age' "${status}" "${error}"
   if ((status != 0)); then
     die 78 "cannot encrypt to before.recipients: ${error%%$'\n'*}" 'correct the inventory, and compile again'
   fi
@@ -145,7 +145,7 @@ verify_off_host_copy() {
   try_copy_with_rsync_or_rclone "${program}" "${target}${name}" "${fetched}/" "${proxy}" || status=$?
   if ((status != 0)) && is_write_only_target "${program}" "${name}"; then
     warn "the copy in ${target} is not verified: the target accepted it, but does not let this host read it back. Check the copy regularly by downloading ${name} with credentials that can read"
-  elif ! has_expected_outcome "${not_found}" "${status}" "$(<"${SCRATCH}/output")"; then
+  elif ! has_valid_answer "${not_found}" "${status}" "$(<"${SCRATCH}/output")"; then
     die 75 "could not read the copy of ${BACKUP_FILE} back from ${target}" \
       "correct the cause that ${program} reports above, then run this script again"
   elif [[ ! -e "${fetched}/${name}" ]]; then

@@ -2,9 +2,9 @@
 
 # Exits unless this host's etcd member has a leader. A backup needs a login, which etcd accepts only with a leader. Also
 # points etcdctl at this host's member.
-require_live_etcd() {
+require_local_etcd_has_leader() {
   export ETCDCTL_ENDPOINTS="${CLIENT_URL_OF["${HOST}"]}"
-  if ! poll_until 5 'an etcd leader' yes probe_leader "${ETCDCTL_ENDPOINTS}"; then
+  if ! poll_until 5 'an etcd leader' yes probe_etcd_has_leader "${ETCDCTL_ENDPOINTS}"; then
     require_valid_certificates "${DATA_DIR}/certificates" # without them, a healthy etcd gives no answer either
     die_timed_out "etcd at ${ETCDCTL_ENDPOINTS} has no leader, or does not answer" \
       'run triage.sh; once the cluster is healthy, run this script again'
@@ -21,7 +21,7 @@ require_backup_space() {
     die 78 "the backup disk at ${directory} is not mounted" 'mount it, then run this script again'
   fi
   directory=$(get_nearest_existing_directory "${directory}")
-  devices=$(describe_file %D . "${directory}" | sort -u | wc -l)
+  devices=$(get_file_attributes %D . "${directory}" | sort -u | wc -l)
   if ((devices == 1)); then
     require_free_space etcd 5
     return
@@ -199,7 +199,7 @@ write_manifest() {
   local directory="$1" snapshot="$2" member="$3"
   local hashing created voters facts snapshot_ca own_ca checksums
   created=$(date +%s)
-  hash_stream <"${snapshot}" >"${SCRATCH}/snapshot.sha256" &
+  sha256_of_stdin <"${snapshot}" >"${SCRATCH}/snapshot.sha256" &
   hashing="$!"
   voters=$(get_voters)
   facts=$(get_snapshot_metadata "${snapshot}")

@@ -116,7 +116,7 @@ get_backup_age() {
     '.instances[]? | select(.host_id == $host and .node_name == $node).id' <<<"${entry}")
   if [[ -n "${instance}" ]]; then
     # pgBackRest exits with 0 even if it cannot read the repository. Status 2 means that it has no backup.
-    if ! finished=$(get_repository_info "${instance}" "${number}" 2>/dev/null | jq -nr 'input[0]
+    if ! finished=$(get_pgbackrest_info "${instance}" "${number}" 2>/dev/null | jq -nr 'input[0]
       | if .status.code | IN(0, 1, 2) then [.backup[]?.timestamp.stop] | max // "" else error end' 2>/dev/null); then
       echo unknown
       return

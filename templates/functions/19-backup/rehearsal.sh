@@ -42,7 +42,7 @@ fail_rehearsal() {
 remove_rehearsal_data() { run rm -rf -- "${RUN_DIR:?}/copy" "${RUN_DIR:?}/snapshot.db"; }
 
 # Exits unless every voting member is a server of the inventory.
-require_known_voters() {
+require_voters_in_inventory() {
   local voters voter
   if ! voters=$(get_known_voters "${PEER_URL}"); then
     die 75 "could not read the list of etcd members from ${PEER_URL}" \
@@ -145,7 +145,7 @@ restore_backup_to_temporary_etcd() {
   # Change: etcd --data-dir ${RUN_DIR}/copy ... --force-new-cluster ... (on loopback only)
   if ! start_temporary_etcd "${RUN_DIR}/etcd.log" "${RUN_DIR}/copy" "${LOOPBACK_ETCD}" "${LOOPBACK_ETCD}" \
     --force-new-cluster; then
-    failure=$(get_etcd_failure "${RUN_DIR}/etcd.log")
+    failure=$(get_etcd_fatal_error "${RUN_DIR}/etcd.log")
     die 78 "etcd does not start on the restored data: ${failure:-no error reported}" \
       "read ${DATA_DIR}/${RUN_DIR}/etcd.log, correct the cause, then run this script again"
   fi
@@ -173,7 +173,7 @@ compare_restore_with_live_cluster() {
 #   token_window    the seconds that phase 3 waits for old etcd auth tokens to expire
 #   revision_bump   how much a recovery raises etcd's revision. A backup that is this many revisions behind
 #                   counts as out of date, because it probably predates a recovery
-finish_rehearsal() {
+check_backup_age_and_report() {
   local token_window="$1" revision_bump="$2"
   local created now elapsed loss needs subject='This cluster' writes=$((LIVE_REVISION - BACKUP_REVISION))
   stop_temporary_etcd
@@ -182,7 +182,7 @@ finish_rehearsal() {
   now=$(date +%s)
   if ((created > now)); then fail_rehearsal 'is dated in the future, so its age is unknown'; fi
   if ((writes < 0)); then fail_rehearsal "has revision ${BACKUP_REVISION}, but the cluster is at ${LIVE_REVISION}"; fi
-  elapsed=$(get_age "${created}")
+  elapsed=$(format_time_since "${created}")
   loss="${writes} writes from the last ${elapsed} would be lost"
   if ((now - created >= 48 * 3600 || (revision_bump > 0 && writes >= revision_bump))); then
     fail_rehearsal "is out of date: ${loss}"

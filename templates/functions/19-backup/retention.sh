@@ -40,7 +40,7 @@ is_backup_older_than() {
   [[ "${file}" =~ ([0-9]{8})T([0-9]{6})Z(-[0-9]+\.tar|\.db)$ ]] && ((10#${BASH_REMATCH[1]}${BASH_REMATCH[2]} < cutoff))
 }
 
-is_log_large() {
+is_log_due_for_trimming() {
   local size
   if [[ ! -e plan-recovery/log ]]; then return 1; fi
   size=$(get_file_size plan-recovery/log) || abort

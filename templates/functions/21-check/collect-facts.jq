@@ -1,4 +1,4 @@
-# Builds the JSON object of facts about the cluster from which the restore plan is derived. describe_facts
+# Builds the JSON object of facts about the cluster from which the restore plan is derived. describe_restore_plan_facts
 # passes most facts as arguments, and the rest as JSON objects on standard input.
 def lines: split("\n")[] | select(. != "");
 def number: [select(test("^[0-9]+$")) | tonumber][0];

@@ -2,7 +2,7 @@
 
 # Prints the facts for the restore plan as JSON. The first argument says whether phase 3 invalidates old etcd auth
 # tokens: never, always or if-needed. Further arguments are JSON objects with facts about the orchestrator.
-describe_facts() {
+describe_restore_plan_facts() {
   local invalidate_tokens="$1" extras=("${@:2}")
   local hosts uptime now progress addresses options decisions backup earlier databases
   local digest='' is_new='true' leader_seen=''
@@ -51,7 +51,7 @@ describe_hosts() {
       state="${OWN_STATE}"
       if has_own_address_changed; then marks+=' moved'; fi
     elif [[ "${state}" == 'unreachable' ]] && has_marker_file id; then
-      service_state=$(probe_remote_service "${host}")
+      service_state=$(probe_remote_control_plane "${host}")
     fi
     if [[ "${service_state}" == 'stopped' ]]; then marks+=' stopped'; fi
     if has_moved "${host}" && ! is_listed "${host}" "${SAVED_ADDRESS_CHANGES}"; then marks+=' moving'; fi
@@ -90,7 +90,7 @@ get_lost_host_decisions() {
 describe_backup() {
   local digest has_credentials='false'
   if [[ -z "${BACKUP_FILE}" ]]; then return 0; fi
-  digest=$(hash_stream <"${SCRATCH}/backup/manifest.json")
+  digest=$(sha256_of_stdin <"${SCRATCH}/backup/manifest.json")
   if [[ "${CREDENTIALS_DIR}" != "${DATA_DIR}" ]]; then has_credentials='true'; fi
   jq -c --arg file "${BACKUP_FILE}" --arg digest "${digest}" --argjson hasCredentials "${has_credentials}" \
     '{backup: {$file, $digest, revision, created, member, voters: (.voters // []), $hasCredentials}}' \
@@ -122,14 +122,14 @@ describe_nodes_in_restore_data() {
   elif [[ "${SOURCE}" == 'backup' ]] || ((${BACKUP_REVISION:-0} > ${own_revision:-0})); then
     file="${BACKUP_FILE}"
   fi
-  state=$(read_state_to_restore "${file}" 2>/dev/null 3>&2) || state='null'
+  state=$(read_nodes_from_etcd_data "${file}" 2>/dev/null 3>&2) || state='null'
   echo "{\"databases\": ${state}}"
 }
 
 # Reads the etcd data to be restored, and prints its Postgres nodes and the time of this host's last heartbeat. The
 # running etcd rejects every login without quorum, so this starts a temporary etcd on a copy in memory.
 # Fails if the data exceeds 256 MB or does not fit. The result is only used for a forecast, which is not worth a delay.
-read_state_to_restore() (
+read_nodes_from_etcd_data() (
   local file="$1"
   local copy="${SCRATCH}/preview" copies=1 size free written_at
   size=$(get_file_size "${file}") || return

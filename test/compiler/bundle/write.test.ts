@@ -20,7 +20,11 @@ import { compareBundle } from '../../../compiler/bundle/compare.ts';
 import { deliverBundle } from '../../../compiler/bundle/deliver.ts';
 import { isBundle } from '../../../compiler/bundle/detect.ts';
 import { openStagingArea } from '../../../compiler/bundle/staging.ts';
-import { checkDestination, publishBundle, stageFiles } from '../../../compiler/bundle/write.ts';
+import {
+  checkDestination,
+  moveBundleIntoPlace,
+  writeFilesToNewDirectory,
+} from '../../../compiler/bundle/write.ts';
 import type { Checks } from '../../../compiler/check/check.ts';
 import type { EmittedFile } from '../../../compiler/emit/scripts/script.ts';
 import { loadTemplates } from '../../../compiler/emit/templates.ts';
@@ -278,16 +282,19 @@ describe('interrupted and concurrent runs', () => {
 
   test('the old bundle is restored if the new one cannot be moved into place', async () => {
     await write(target());
-    expect(() => publishBundle(join(place, 'nowhere'), target())).toThrow('ENOENT');
+    expect(() => moveBundleIntoPlace(join(place, 'nowhere'), target())).toThrow('ENOENT');
     expect(readdirSync(place)).toEqual(['out']);
     expect(listing(target())).toEqual(paths(one));
   });
 
   test('two runs at once: both bundles are complete, the last one is in place', async () => {
     const works = [openStagingArea(target()), openStagingArea(target())] as const;
-    await Promise.all([stageFiles(works[0].fresh, one), stageFiles(works[1].fresh, two)]);
+    await Promise.all([
+      writeFilesToNewDirectory(works[0].fresh, one),
+      writeFilesToNewDirectory(works[1].fresh, two),
+    ]);
     for (const { fresh, close } of works) {
-      publishBundle(fresh, target());
+      moveBundleIntoPlace(fresh, target());
       close();
     }
     expect(readdirSync(place)).toEqual(['out', 'out.replaced-1']);

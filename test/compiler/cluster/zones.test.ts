@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import * as fc from 'fast-check';
 import { afterAll, describe, expect, test } from 'vitest';
 import { assessZones, proposePlacements } from '../../../compiler/cluster/zones.ts';
-import { resolveLoss } from '../../../compiler/drill/loss.ts';
+import { resolveLostHosts } from '../../../compiler/drill/loss.ts';
 import { chooseIncident } from '../../../compiler/drill/stage.ts';
 import { loadTemplates } from '../../../compiler/emit/templates.ts';
 import { parseInventory } from '../../../compiler/inventory/parse.ts';
@@ -233,7 +233,7 @@ test.each([
 describe('plan drill --lost', () => {
   test('loses the hosts of a zone, and single hosts', () => {
     const plan = buildPlan(parse(write('aabbc/ab')).inventory);
-    const loss = resolveLoss(plan, ['a', 's-5'], 'bundle');
+    const loss = resolveLostHosts(plan, ['a', 's-5'], 'bundle');
     const { hosts } = chooseIncident(
       { plan, recoveryHost: 's-3', lost: loss.ok ? loss.lost : [] },
       'destroyed',
@@ -253,6 +253,6 @@ describe('plan drill --lost', () => {
     [write('aab', { recovery: { host: 's-1' } }), 'a', /the only host on which/u],
     [write('aab').replaceAll('"zone":"a"', '"zone":"a","state":"lost"'), 'b', /already says/u],
   ])('refuses a loss that cannot be practised: %#', (text, name, expected) => {
-    expect(JSON.stringify(resolveLoss(planFor(text), [name], 'bundle'))).toMatch(expected);
+    expect(JSON.stringify(resolveLostHosts(planFor(text), [name], 'bundle'))).toMatch(expected);
   });
 });

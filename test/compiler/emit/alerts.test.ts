@@ -4,7 +4,7 @@ import { describe, expect, test } from 'vitest';
 import { parse } from 'yaml';
 import { emitManual } from '../../../compiler/emit/manual.ts';
 import { loadTemplates } from '../../../compiler/emit/templates.ts';
-import { emitTriage } from '../../../compiler/emit/triage.ts';
+import { emitTriageAndMonitoring } from '../../../compiler/emit/triage.ts';
 import { parseInventory } from '../../../compiler/inventory/parse.ts';
 import { buildPlan } from '../../../compiler/plan/build.ts';
 
@@ -29,7 +29,9 @@ describe.each(['swarm', 'systemd'])('on %s', (orchestrator) => {
     const parsed = parseInventory(inventory, 'inventory.json');
     if (!parsed.ok) throw new Error(JSON.stringify(parsed));
     const plan = buildPlan(parsed.inventory);
-    const alerts = emitTriage(plan, templates).find(({ path }) => path === 'before/alerts.yml');
+    const alerts = emitTriageAndMonitoring(plan, templates).find(
+      ({ path }) => path === 'before/alerts.yml',
+    );
     const rules: readonly Rule[] = parse(alerts?.text ?? '').groups[0].rules;
     const targets = emitManual(plan, templates).flatMap(({ path, text }) => [
       path,

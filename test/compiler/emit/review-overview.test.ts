@@ -8,7 +8,7 @@ import { createScriptEmitter } from '../../../compiler/emit/scripts/script.ts';
 import { loadTemplates } from '../../../compiler/emit/templates.ts';
 import { parseInventory } from '../../../compiler/inventory/parse.ts';
 import { buildPlan } from '../../../compiler/plan/build.ts';
-import { listChecks } from '../../../compiler/review/checks.ts';
+import { listPreflightChecks } from '../../../compiler/review/checks.ts';
 import { indexFunctions } from '../../../compiler/review/paths.ts';
 import { describeAuditParts, getAuditPartOf } from '../../../compiler/review/review-parts.ts';
 import { locateSections } from '../../../compiler/review/sections.ts';
@@ -124,7 +124,9 @@ describe.each([
   });
 
   test('the comment of every preflight check begins with "Exits unless ..."', () => {
-    const checks = scripts.flatMap(({ text }) => listChecks(indexFunctions(locateSections(text))));
+    const checks = scripts.flatMap(({ text }) =>
+      listPreflightChecks(indexFunctions(locateSections(text))),
+    );
     const names = checks.filter(({ requirement }) => requirement === '').map(({ name }) => name);
     expect(checks.length).toBeGreaterThan(100);
     expect([...new Set(names)]).toEqual([]);

@@ -5,9 +5,9 @@ import {
   emitReadme,
   emitRunbook,
 } from '../../../compiler/emit/runbook/runbook.ts';
-import { emitRecover } from '../../../compiler/emit/scripts/recover.ts';
+import { emitRecoverScript } from '../../../compiler/emit/scripts/recover.ts';
 import { loadTemplates } from '../../../compiler/emit/templates.ts';
-import { emitTriage } from '../../../compiler/emit/triage.ts';
+import { emitTriageAndMonitoring } from '../../../compiler/emit/triage.ts';
 import type { Plan } from '../../../compiler/plan/ir.ts';
 import { expectedCommands, pagesOf, planOf, scriptTexts, type World } from '../inventories.ts';
 
@@ -65,7 +65,7 @@ test('a systemd bundle explains the start guard and never mentions Docker', () =
   const text = renderRunbook(plan);
   expect(text).toMatch(/network partition.*start guard.*Without the guard/su);
   // The jq programs of triage.sh serve both orchestrators.
-  const monitoring = emitTriage(plan, templates).map((file) =>
+  const monitoring = emitTriageAndMonitoring(plan, templates).map((file) =>
     file.text.replace(templates.evidence.trimEnd(), ''),
   );
   const all = [text, emitReadme(plan, templates), ...monitoring].join('\n');
@@ -74,7 +74,7 @@ test('a systemd bundle explains the start guard and never mentions Docker', () =
 
 test('every option that the runbook names is in the help of a script', () => {
   const plan = planOf(mixed);
-  const tools = [emitRecover(plan, templates), ...emitTriage(plan, templates)];
+  const tools = [emitRecoverScript(plan, templates), ...emitTriageAndMonitoring(plan, templates)];
   const scripts = [...scriptTexts(plan).values(), ...tools.map(({ text }) => text)];
   const help = scripts.map((text) => text.slice(0, text.indexOf('\n\n'))).join('\n');
   const text = renderRunbook(plan).replace(/^.*(?:--ignore-missing|docker service).*$/gmu, '');

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { parseFunctions, selectFunctions } from '../../../compiler/bash/functions.ts';
+import { parseFunctions, selectReachableFunctions } from '../../../compiler/bash/functions.ts';
 import { readChangeList } from '../../../compiler/emit/changes/list.ts';
-import { removeValues, splitScript } from '../../../compiler/emit/parts.ts';
+import { removeHeaderAndConstants, splitScript } from '../../../compiler/emit/parts.ts';
 import { describeGlobalsAndState } from '../../../compiler/emit/scripts/ownership.ts';
 import { withDigest } from '../../../compiler/plan/digest.ts';
 import type { Plan } from '../../../compiler/plan/ir.ts';
@@ -32,7 +32,7 @@ END
 nested() ( indirect )
 ${['passed', 'indirect', 'in_document', 'in_quotes', 'in_comment'].map((name) => `${name}() { :; }`).join('\n')}
 `);
-  const names = selectFunctions(library, ['entry']).map(({ name }) => name);
+  const names = selectReachableFunctions(library, ['entry']).map(({ name }) => name);
   expect(names).toEqual(['entry', 'nested', 'passed', 'indirect', 'in_document']);
   expect(library[0]?.text).toMatch(/^# Calls the others.*\} 2>\/dev\/null$/su);
 });
@@ -89,7 +89,9 @@ test('IPv6 addresses are bracketed in URLs, and nowhere else', () => {
 test("below its values, a job's script is the same on every host", () => {
   const plan = planOf(everyRole);
   const texts = scriptTexts(plan);
-  const copies = plan.scripts.map(({ role, path }) => role + removeValues(texts.get(path) ?? ''));
+  const copies = plan.scripts.map(
+    ({ role, path }) => role + removeHeaderAndConstants(texts.get(path) ?? ''),
+  );
   expect(new Set(copies).size).toBe(new Set(plan.scripts.map(({ role }) => role)).size);
 });
 
@@ -99,7 +101,7 @@ test('a new client host renames nothing, and changes only the values of the scri
   const after = scriptTexts(planOf({ servers, clients: ['-', '-'] }));
   for (const [path, text] of before) {
     const changed = after.get(path) ?? '';
-    expect(removeValues(changed) === removeValues(text), path).toBe(true);
+    expect(removeHeaderAndConstants(changed) === removeHeaderAndConstants(text), path).toBe(true);
     const known = new Set(text.split('\n'));
     expect(changed.split('\n').filter((line) => !known.has(line)).length, path).toBeLessThan(16);
   }

@@ -6,9 +6,9 @@ import { describe, expect, test } from 'vitest';
 import { loadTemplates } from '../../../compiler/emit/templates.ts';
 import { type Comparison, compareTriageReports } from '../../../compiler/evidence/compare.ts';
 import {
+  buildTriageReportSchema,
   type Evidence,
   evidenceObject,
-  evidenceSchema,
 } from '../../../compiler/evidence/schema.ts';
 import { evidenceOf, snapshotOf } from './evidence.ts';
 
@@ -181,7 +181,7 @@ describe('the host with the highest revision is recommended', () => {
     expect(host).toBe('s-2');
     expect(notes.join()).toMatch(/unreachable and not compared: s-3/u);
     const old = await compare([evidenceOf('s-1', { time: '2026-11-01T10:00:00Z' })]);
-    expect(old.notes.join()).toMatch(/the newest evidence is 48 hours old/u);
+    expect(old.notes.join()).toMatch(/the newest triage report is 48 hours old/u);
   });
 });
 
@@ -189,7 +189,7 @@ describe('nothing is recommended', () => {
   const stopped = { state: 'stopped', clusterId: 'aa' } as const;
   const up = { 's-3': { etcd: 'closed' } } as const;
   const cases: readonly (readonly [string, readonly (Evidence | string)[], RegExp])[] = [
-    ['no file', [], /there is no evidence to compare/u],
+    ['no file', [], /there is no triage report to compare/u],
     ['not JSON', [stale, '{"format": '], /^2\.json: not valid JSON/u],
     ['other JSON', [stale, '{"format": "plan/3"}'], /^2\.json: not the output of triage\.sh/u],
     ['a list', [stale, '[]'], /^2\.json: not the output/u],
@@ -225,7 +225,7 @@ describe('nothing is recommended', () => {
     [
       'another day',
       [evidenceOf('s-1', { time: '2026-11-01T10:00:00Z' }), fresh],
-      /the evidence from s-1 is 48 hours older than the newest/u,
+      /the triage report from s-1 is 48 hours older than the newest/u,
     ],
     [
       'a host has advanced',
@@ -365,5 +365,5 @@ describe('backups', () => {
 test('the evidence matches its schema', () => {
   expect(evidenceObject.safeParse(fresh).success).toBe(true);
   expect(evidenceObject.safeParse({ ...fresh, odd: 1 }).success).toBe(false);
-  expect(evidenceSchema().required).toContain('verdict');
+  expect(buildTriageReportSchema().required).toContain('verdict');
 });

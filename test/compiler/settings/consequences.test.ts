@@ -3,7 +3,7 @@ import { parseInventory } from '../../../compiler/inventory/parse.ts';
 import { buildPlan } from '../../../compiler/plan/build.ts';
 import {
   consequences,
-  describeSetting,
+  describeSettingEffect,
   listUncoveredRisks,
 } from '../../../compiler/settings/consequences.ts';
 import { listSettings, readInventory } from '../../../compiler/settings/list.ts';
@@ -20,7 +20,7 @@ function describeInventory(settings: object) {
   return {
     keys: particular.map(({ key }) => key),
     warned: particular
-      .filter((each) => describeSetting(inventory, each).isWarning)
+      .filter((each) => describeSettingEffect(inventory, each).isWarning)
       .map(({ key }) => key),
     gaps: listUncoveredRisks(inventory)
       .flatMap(({ text, isWarning }) => (isWarning ? text : []))

@@ -8,7 +8,7 @@ import { withDigest } from '../../../compiler/plan/digest.ts';
 import { readPlan } from '../../../compiler/plan/read.ts';
 import { readElf } from '../../../compiler/tools/elf.ts';
 import {
-  findPlannedTools,
+  findToolsListedInPlan,
   inspectTools,
   readToolFiles,
   toPlanToolEntries,
@@ -172,14 +172,14 @@ describe('the plan and its tools', () => {
     const { tools } = unwrap(await inspectTools(directoryOf({ ...release })));
     const planned = toPlanToolEntries(tools);
     const root = directoryOf(prefixed(`tools/${elsewhere}/`));
-    expect(findPlannedTools(root, planned).diagnostics).toEqual([]);
-    expect(findPlannedTools(join(root, 'tools'), planned).diagnostics).toEqual([]);
+    expect(findToolsListedInPlan(root, planned).diagnostics).toEqual([]);
+    expect(findToolsListedInPlan(join(root, 'tools'), planned).diagnostics).toEqual([]);
     writeFileSync(join(root, `tools/${elsewhere}/etcd`), program('other'));
-    expect(findPlannedTools(root, planned).diagnostics.map(({ code }) => code)).toEqual([
+    expect(findToolsListedInPlan(root, planned).diagnostics.map(({ code }) => code)).toEqual([
       'TOOL009',
     ]);
     rmSync(join(root, `tools/${elsewhere}/etcd`));
-    expect(findPlannedTools(root, planned).diagnostics.map(({ code }) => code)).toEqual([
+    expect(findToolsListedInPlan(root, planned).diagnostics.map(({ code }) => code)).toEqual([
       'TOOL009',
     ]);
   });

@@ -39,7 +39,12 @@ test('a copy that is opened after the plan was made is not changed', async () =>
   await held.untilAwaited();
   site.markAsCopy('n2', 'open');
   held.release();
-  expectExit(await repair.result, 78, 'Rolled back: the changes are not approved', 'your approval');
+  expectExit(
+    await repair.result,
+    78,
+    'The repair was rolled back: the changes are not approved',
+    'your approval',
+  );
   expect(site.rowsOf('n2', 'orders')).toBe('(1)');
 });
 

@@ -119,7 +119,8 @@ async function rollbackFollowsPromotion(incident: Incident): Promise<void> {
   await commitBulkRows(incident);
 
   const output = await type('host-1', 'bash rollback.sh --apply --drop-writes-since-restore');
-  const start = /Then start its servers: (.*)/u.exec(output)?.[1] ?? assert.fail(output);
+  const start =
+    /Then start the servers of the old cluster: (.*)/u.exec(output)?.[1] ?? assert.fail(output);
   await returnHosts(stage, cluster, twoOfThree);
   await type('host-1', start);
   await waitHealthy(cluster, hostOf(cluster, 'host-1'));

@@ -12,8 +12,8 @@ import {
 import { basename, join } from 'node:path';
 import {
   checkNoSafetyViolation,
-  checkSecrets,
-  checkShellErrors,
+  checkNoSecretLeaked,
+  checkNoShellErrors,
 } from '../../../compiler/drill/invariants.ts';
 import { createAnswers, findAnswer } from '../../../compiler/drill/operator/answers.ts';
 import {
@@ -180,7 +180,9 @@ function withoutFault(run: () => void): void {
 
 export function checkInvariants(result: Result): void {
   checkNoSafetyViolation(false);
-  checkSecrets(result);
+  checkNoSecretLeaked(result);
   // jq may complain about half of an answer, and bash lists every stage of a pipeline that was killed.
-  checkShellErrors(result.output.replace(/^jq: error.*|line \d+: +\d+ (Done|Exit \d+) .*/gmu, ''));
+  checkNoShellErrors(
+    result.output.replace(/^jq: error.*|line \d+: +\d+ (Done|Exit \d+) .*/gmu, ''),
+  );
 }

@@ -43,7 +43,7 @@ get_docker_info() {
 }
 
 # Prints the IDs of the running containers of this host's Control Plane.
-get_containers() { docker_retry ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
+get_control_plane_containers() { docker_retry ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
 
 # Prints the newest container of this host's service as JSON, or nothing if there is none.
 get_latest_container() {
@@ -81,7 +81,7 @@ probe_replicas() {
 } 2>/dev/null
 
 # Prints all Swarm nodes as a JSON array.
-get_nodes() {
+get_swarm_nodes() {
   local listing
   local -a ids
   listing=$(docker_retry node ls --quiet)
@@ -89,8 +89,8 @@ get_nodes() {
   docker_retry node inspect "${ids[@]}"
 }
 
-# Prints all Swarm nodes as a JSON array. Unlike get_nodes, this does not retry while the Swarm has no leader.
-probe_nodes() {
+# Prints all Swarm nodes as a JSON array. Unlike get_swarm_nodes, this does not retry while the Swarm has no leader.
+probe_swarm_nodes() {
   local listing
   local -a ids
   listing=$(docker_once node ls --quiet) || return
@@ -104,7 +104,7 @@ probe_swarm_leader() {
   local leaderless='does not have a leader|no elected cluster leader|deadline ?exceeded|code = (unavailable|canceled)'
   local no_manager='not a swarm manager|swarm is encrypted|certificates have expired'
   error=$(docker_once node ls --quiet 2>&1 >/dev/null) || status=$?
-  if ! has_expected_outcome "^124 |^1 .*(${leaderless}|${no_manager})" "${status}" "${error}"; then
+  if ! has_valid_answer "^124 |^1 .*(${leaderless}|${no_manager})" "${status}" "${error}"; then
     printf '%s\n' "${error}" >&2
     return "${status}"
   fi

@@ -5,7 +5,7 @@ get_pinned_node() {
 }
 
 # Prints the state of the Swarm node that a service runs on, such as ready or down.
-probe_service_node() {
+probe_service_node_state() {
   local service="$1"
   local node task
   node=$(docker_once service inspect "${service}" | jq -r '[.[0].Spec.TaskTemplate.Placement.Constraints[]?
@@ -14,11 +14,11 @@ probe_service_node() {
     task=$(docker_once service ps -q "${service}" | sed -n 1p) || return
     node=$(docker_once inspect "${task}" | jq -r '.[0].NodeID // empty') || return
   fi
-  probe_node "${node}"
+  probe_swarm_node_state "${node}"
 } 2>/dev/null
 
 # Prints the state of a Swarm node, such as ready or down.
-probe_node() {
+probe_swarm_node_state() {
   local node="$1"
   docker_once node inspect --format '{{.Status.State}}' "${node:-none}" | grep .
 } 2>/dev/null
@@ -50,7 +50,7 @@ pin_service() {
 # Declares an effect for the operator to confirm: a new Swarm node replaces the host's old node, which is removed.
 announce_swarm_node_replacement() {
   local host="$1"
-  announce_planned_effect "${host}" replaces-node 'takes the place of its former node in the Swarm'
+  announce_planned_effect "${host}" replaces-node 'joins as a new node, which replaces its former node in the Swarm'
   add_irreversible_effect "removing the former node of ${host} from the Swarm"
 }
 
@@ -69,10 +69,10 @@ start_client_service() {
   local host="$1"
   local service="${SERVICE_OF["${host}"]}"
   local node_state offer
-  node_state=$(retry_once probe_service_node "${service}") || node_state=''
+  node_state=$(retry_once probe_service_node_state "${service}") || node_state=''
   if [[ "${node_state}" != 'ready' ]]; then
     if ! is_machine_answering "${API_URL_OF["${host}"]}"; then info "${host} does not answer. If it is off, power it on now"; fi
-    if ! poll_until "${DEADLINE_SWARM}" "the Swarm node of ${host}" 'ready.*' probe_client_node "${host}"; then
+    if ! poll_until "${DEADLINE_SWARM}" "the Swarm node of ${host}" 'ready.*' probe_client_swarm_node "${host}"; then
       offer=$(print_host_removal_advice "${host}" ". If you are sure that the host is lost for good: bash recover.sh --replace ${host}")
       die_timed_out "${host} is not a ready node of this Swarm" \
         "start it and run bash recover.sh there, then run this script again${offer}"
@@ -113,14 +113,14 @@ move_client_service() {
 
 # Looks for a ready Swarm node at one of a host's addresses, and prints `ready as NODE_ID`. If there is none, prints the
 # state of the node on which the host's service is placed.
-probe_client_node() {
+probe_client_swarm_node() {
   local host="$1"
   local address ip_addresses node
   ip_addresses=$(for address in ${ADDRESSES_OF["${host}"]}; do get_ip_addresses "${address}" || return; done) || return
-  node=$(probe_nodes | jq -nr --arg addresses "${ip_addresses}" 'input
+  node=$(probe_swarm_nodes | jq -nr --arg addresses "${ip_addresses}" 'input
     | map(select(.Status | .State == "ready" and (.Addr | IN($addresses | splits("\n")))))
     | max_by(.CreatedAt).ID | strings') || return
-  if [[ -n "${node}" ]]; then echo "ready as ${node}"; else probe_service_node "${SERVICE_OF["${host}"]}"; fi
+  if [[ -n "${node}" ]]; then echo "ready as ${node}"; else probe_service_node_state "${SERVICE_OF["${host}"]}"; fi
 }
 
 # Succeeds if a host's replacement machine has joined the Swarm, but the host's service is still pinned to the old node.
@@ -129,7 +129,7 @@ has_replacement_swarm_node() {
   local pinned state
   pinned=$(with_timeout 3 'docker' service inspect "${SERVICE_OF["${host}"]}" 2>/dev/null | jq -r '
     .[0].Spec.TaskTemplate.Placement.Constraints[]? | capture("^ *node.id *== *(?<id>[^ ]+)").id') || return 1 # not a manager
-  state=$(probe_client_node "${host}") || return 1 # the host has neither a new nor an old Swarm node
+  state=$(probe_client_swarm_node "${host}") || return 1 # the host has neither a new nor an old Swarm node
   [[ -n "${pinned}" && "${state}" == 'ready as '* && "${state##* }" != "${pinned}" ]]
 }
 
@@ -138,6 +138,6 @@ has_replacement_swarm_node() {
 describe_if_swarm_node_ready() {
   local host="$1"
   local state
-  state=$(probe_service_node "${SERVICE_OF["${host}"]:-none}") || return # needs a Swarm manager with quorum
+  state=$(probe_service_node_state "${SERVICE_OF["${host}"]:-none}") || return # needs a Swarm manager with quorum
   [[ "${state}" == 'ready' ]] && echo 'its old node is ready in the Swarm'
 }

@@ -1,6 +1,6 @@
 # Succeeds if a registry serves an image. The request goes through the Docker daemon, which has the proxy and registry
 # settings that a pull would use.
-is_in_registry() {
+is_image_in_registry() {
   local image="$1" seconds="${2:-30}"
   http_request "${seconds}" -f -o /dev/null --unix-socket "${DOCKER_SOCKET}" \
     "http://docker/distribution/${image}/json" && return 0
@@ -24,7 +24,7 @@ get_service_image() {
 }
 
 # Succeeds if an image reference has a tag. A colon before the last slash belongs to the registry's port.
-has_tag() {
+has_image_tag() {
   local name="${1%@*}"
   [[ "${name##*/}" == *:* ]]
 }

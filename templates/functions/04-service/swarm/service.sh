@@ -1,10 +1,10 @@
 # Exits if Docker, which runs the Control Plane, is not installed.
-require_service_manager() { require_commands 'docker'; }
+require_orchestrator_installed() { require_commands 'docker'; }
 
 # Prints running or stopped for this host's Control Plane.
 get_service_state() {
   local containers
-  containers=$(get_containers) || return
+  containers=$(get_control_plane_containers) || return
   if [[ -n "${containers}" ]]; then echo running; else echo stopped; fi
 }
 
@@ -13,7 +13,7 @@ get_service_state() {
 get_stop_command() {
   local leader containers
   leader=$(probe_swarm_leader)
-  containers=$(get_containers)
+  containers=$(get_control_plane_containers)
   if [[ "${leader}" == 'elected' || -z "${containers}" ]]; then
     echo "docker service scale --detach ${SERVICE}=0"
   else
@@ -143,7 +143,7 @@ stop_service() {
   # Change: docker service scale ${SERVICE}=0
   run docker_retry service scale --detach "${SERVICE}=0"
   wait_for "${DEADLINE_STOP}" "the tasks of ${SERVICE} to stop" 'run systemctl restart docker here' stopped cancel_pending_swarm_tasks
-  kill_containers
+  kill_control_plane_containers
 }
 
 # Prints `stopped` if the service has no scheduled task. Otherwise scales the service to 0 again, because Swarm can miss
@@ -160,9 +160,9 @@ cancel_pending_swarm_tasks() {
 }
 
 # Kills the Control Plane's containers, because it ignores SIGTERM without quorum. That is safe: etcd survives crashes.
-kill_containers() {
+kill_control_plane_containers() {
   local containers id
-  containers=$(get_containers)
+  containers=$(get_control_plane_containers)
   # Change: docker kill <container> (of ${SERVICE})
   for id in ${containers}; do run docker_once kill "${id}" || true; done # the container may have just exited
   wait_for "${DEADLINE_STOP}" "the container of ${SERVICE} to stop" 'run systemctl restart docker here' \
@@ -176,7 +176,7 @@ start_service() { update_and_unblock_service "${SERVICE}" --replicas 1; }
 # Stops the Control Plane of a server that has come back after the recovery. Killing its container is enough, and needs
 # no Swarm manager: the start guard (a bind mount of a missing directory) keeps Swarm from restarting it.
 # When: its Control Plane is running
-stop_returning_service() { kill_containers; }
+stop_returning_service() { kill_control_plane_containers; }
 
 # Starts the Control Plane of a server that has come back after the recovery, and waits until its API answers. The
 # caller must first create the directory that the service's start guard requires (see allow_service_start).
@@ -244,7 +244,7 @@ require_stoppable_service() {
 stop_service_for_rollback() {
   local leader
   leader=$(probe_swarm_leader)
-  if [[ "${leader}" == 'elected' ]]; then stop_service; else kill_containers; fi
+  if [[ "${leader}" == 'elected' ]]; then stop_service; else kill_control_plane_containers; fi
 }
 
 # Keeps the service of a removed host from starting with its old data.
@@ -258,14 +258,14 @@ disable_removed_host_service() {
 
 # Prints `stopped` if another host's Control Plane is known to be stopped: its Swarm node is ready, and its service is
 # scaled to 0. Otherwise prints what was found, or `silent` if the service cannot be read.
-probe_remote_service() {
+probe_remote_control_plane() {
   local host="$1"
   local replicas node_state
   if ! replicas=$(probe_replicas "${SERVICE_OF["${host}"]}"); then
     echo silent
   elif [[ "${replicas}" != 0 ]]; then
     echo "its replica count is ${replicas}"
-  elif node_state=$(probe_service_node "${SERVICE_OF["${host}"]}") && [[ "${node_state}" == 'ready' ]]; then
+  elif node_state=$(probe_service_node_state "${SERVICE_OF["${host}"]}") && [[ "${node_state}" == 'ready' ]]; then
     echo stopped
   else
     echo "its node is ${node_state:-silent}"

@@ -54,7 +54,7 @@ update_and_unblock_service() {
 }
 
 # Prints each given host that has a Swarm service. A removed host may have none, because its service can be deleted.
-get_deployed_hosts() {
+get_hosts_with_swarm_service() {
   local existing host
   existing=$(get_service_names)
   for host in "$@"; do
@@ -66,7 +66,7 @@ get_deployed_hosts() {
 scale_down_hosts() {
   local deployed host
   local -a scales=()
-  deployed=$(get_deployed_hosts "$@")
+  deployed=$(get_hosts_with_swarm_service "$@")
   for host in ${deployed}; do scales+=("${SERVICE_OF["${host}"]}=0"); done
   # Change: docker service scale ${SERVICE_OF[$@]}=0
   if ((${#scales[@]} > 0)); then run docker_retry service scale --detach "${scales[@]}"; fi

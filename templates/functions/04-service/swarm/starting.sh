@@ -1,6 +1,6 @@
 # Prints `starting` if Swarm is running a service or is about to, and otherwise `down`. Without a leader, Swarm starts
 # nothing. But a Docker that started less than 45 s ago may still find its leader, so that also counts as `starting`.
-probe_service_start() {
+probe_service_starting_or_down() {
   local service="$1"
   local containers replicas docker_start now state='down'
   containers=$(docker_once ps --quiet --filter "label=com.docker.swarm.service.name=${service}") || containers=''
@@ -20,7 +20,7 @@ probe_service_start() {
 require_swarm_node_up() {
   local service="$1"
   local state
-  state=$(probe_service_node "${service}") || state='' # without a leader, the Swarm cannot say
+  state=$(probe_service_node_state "${service}") || state='' # without a leader, the Swarm cannot say
   if [[ "${state}" == 'down' ]]; then
     die 75 "${service} cannot start, because the Swarm regards its node as down (docker node ls)" \
       'systemctl restart docker, wait a minute, then run this script again'

@@ -54,7 +54,7 @@ is_config_from_backup() {
 }
 
 # Installs the Control Plane's configuration file from an extracted backup.
-install_config() {
+install_config_from_backup() {
   local credentials_dir="$1"
   # Change: write ${CONFIG_FILE} (from the backup, keeping a numbered copy)
   run install -D -m 600 --backup=numbered -- "${credentials_dir}/files${CONFIG_FILE}" "${CONFIG_FILE}"

@@ -1,5 +1,5 @@
 # Exits if systemctl, which manages the Control Plane, is not installed.
-require_service_manager() { require_commands 'systemctl'; }
+require_orchestrator_installed() { require_commands 'systemctl'; }
 
 # Prints running or stopped for this host's Control Plane. A unit that is waiting to be restarted counts as stopped.
 get_service_state() {
@@ -111,7 +111,7 @@ stop_service_for_rollback() { stop_service; }
 
 # Always prints `silent` (state unknown), because with systemd the scripts can neither stop nor query the Control Plane
 # on another host.
-probe_remote_service() { echo silent; }
+probe_remote_control_plane() { echo silent; }
 
 # Writes the file plan-recovery/in-progress, which shows an operator who logs in here that a recovery is in progress.
 flag_recovery_in_progress() {

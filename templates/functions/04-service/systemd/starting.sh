@@ -1,5 +1,5 @@
 # Prints `starting` if systemd is running a unit or is about to, and otherwise `down`.
-probe_service_start() {
+probe_service_starting_or_down() {
   local unit="$1"
   local state
   state=$(systemctl show --property=ActiveState --value "${unit}") || return

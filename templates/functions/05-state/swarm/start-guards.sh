@@ -2,7 +2,7 @@
 # is a bind mount of a missing directory. The recovery script on that server later creates the directory.
 block_start_of_old_servers() {
   local deployed host
-  deployed=$(get_deployed_hosts "$@")
+  deployed=$(get_hosts_with_swarm_service "$@")
   for host in ${deployed}; do
     if ! is_registered "${host}"; then continue; fi
     # Change: docker service update --replicas 1 ... --mount-add <start guard> ${SERVICE_OF[$@]} (it cannot start until its own script has run)

@@ -18,7 +18,7 @@ require_registry_for_node_images() {
   local database="$1" hosts="$2"
   local images
   images=$(docker_retry service ls --filter "label=pgedge.database.id=${database}" --format '{{.Image}}' | sort -u)
-  require_registry "${images}" "${hosts}" "a node of database ${database} could be dropped, but not added again"
+  require_registry "${images}" "${hosts}" "a node of database ${database} could not be added again after it is dropped"
 }
 
 # Exits unless the registry answers for each image. Only this host's access can be tested, but the error message names

@@ -8,7 +8,7 @@ list_instance_directories() {
 # Waits for the container of a dropped instance to stop. Removing this host deleted every instance service that the
 # Control Plane knew of here. A container that keeps running therefore has a Swarm service unknown to the Control Plane,
 # and the operator must remove that service.
-stop_old_instance() {
+ensure_old_instance_stopped() {
   local instance="$1"
   if ! poll_until "${DEADLINE_STOP}" "instance ${instance} to stop" stopped probe_instance_container "${instance}"; then
     die_timed_out "instance ${instance} is ${LAST_STATE} here, although it has been dropped" \

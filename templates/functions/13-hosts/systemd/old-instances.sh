@@ -9,7 +9,7 @@ list_instance_directories() {
 
 # Stops and disables the Patroni unit of a dropped instance, which would otherwise start a writable primary at every
 # boot. The unit could not be disabled when this host was removed from the cluster, because the host was down.
-stop_old_instance() {
+ensure_old_instance_stopped() {
   local instance="$1"
   # Change: systemctl disable --now patroni-<instance>.service
   run systemctl disable --now "patroni-${instance}.service"

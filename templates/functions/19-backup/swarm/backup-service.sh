@@ -181,7 +181,7 @@ assess_orchestrator_fault_tolerance() {
 }
 
 # Prints what pgBackRest says about a repository of an instance on this host, as JSON.
-get_repository_info() {
+get_pgbackrest_info() {
   local instance="$1" number="$2"
   local container
   container=$(docker_once ps --quiet --filter "label=pgedge.instance.id=${instance}") || return

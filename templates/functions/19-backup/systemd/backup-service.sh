@@ -42,12 +42,12 @@ assess_orchestrator_fault_tolerance() { :; }
 # Prints the output of pgbackrest info for a repository of an instance on this host, as JSON. pgBackRest's configuration
 # file is next to Patroni's. The command runs as the owner of that file, because other users may have no access to the
 # repository.
-get_repository_info() {
+get_pgbackrest_info() {
   local instance="$1" number="$2"
   local config owner
   config=$(sed -nE 's/^ExecStart=[^ ]+ //p' -- "/etc/systemd/system/patroni-${instance}.service") || return
   config="${config%/*}/pgbackrest.backup.conf"
-  owner=$(describe_file %u "${config}") || return
+  owner=$(get_file_attributes %u "${config}") || return
   with_timeout 30 runuser -u "${owner}" -- pgbackrest info --config "${config}" --stanza db --repo "${number}" \
     --output json
 }
