@@ -46,7 +46,8 @@ def serving_members:
 # voting member, whereas the restored cluster does not list the servers that have not rejoined.
 def old_cluster_hosts:
   serving_members as $serving
-  | [$serving[] | . as $own | select(any($serving[]; IN($own.id; .outsiders[]) and (.id | IN($own.voters[]?)))).id]
+  | [$serving[] | . as $own
+    | select(any($serving[]; any(.outsiders[]; . == $own.id) and IN(.id; $own.voters[]?))).id]
   | if length == ($serving | length) then [] else . end;
 
 def describe_cluster_that_has_leader:

@@ -290,7 +290,11 @@ load_facts_from_restore_plan() {
     STATE_OF["${host}"]="${state}" REVISION_OF["${host}"]="${revision}"
   done
   BACKUP_FILE="${RESTORE[backupFile]:-}" BACKUP_REVISION="${RESTORE[backupRevision]:-0}"
-  if is_planned install-credentials; then require_readable_etcd_credentials "${SCRATCH}/backup"; else require_readable_etcd_credentials "${DATA_DIR}"; fi
+  if is_planned install-credentials; then
+    require_readable_etcd_credentials "${SCRATCH}/backup"
+  else
+    require_readable_etcd_credentials "${DATA_DIR}"
+  fi
 }
 
 # Saves the restore plan in the recovery's directory, before etcd is stopped. If phase 1 is repeated, check.sh cannot

@@ -2441,7 +2441,8 @@ select_hosts_to_restart() {
       RESTARTS+=("${host}")
     elif ! has_marker_file started || has_marker_file "restarted.${host}"; then
       continue
-    elif [[ "${policy}" == 'all-at-once' ]] || { [[ "${policy}:${host}" == "rolling:${HOST}" ]] && is_any_restart_planned_or_done; }; then
+    elif [[ "${policy}" == 'all-at-once' ]] \
+      || { [[ "${policy}:${host}" == "rolling:${HOST}" ]] && is_any_restart_planned_or_done; }; then
       RESTARTS+=("${host}")
     fi
   done

@@ -154,7 +154,7 @@ wait_for_table_copies() {
     if [[ "${LAST_STATE}" == "${progress}" ]] || ! is_before_deadline "${deadline}"; then
       LAST_STATE+=$(describe_open_transactions "${database}")
       die_timed_out "timed out waiting for ${subject}: ${LAST_STATE}" "run this script again to keep waiting. If it times out \
-again, the Postgres log of ${node} says why. To open the node to clients as it is, see Closed nodes in replacing-hosts.md"
+again, the Postgres log of ${node} says why. To open it as it is, see Closed nodes in replacing-hosts.md"
     fi
     progress="${LAST_STATE}"
   done

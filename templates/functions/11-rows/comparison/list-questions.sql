@@ -131,7 +131,8 @@ CREATE FUNCTION pg_temp.explain_questions() RETURNS void LANGUAGE sql AS $$
       WHEN may_be_intended THEN 'that may be intended, but a foreign key ties it to another undecided table'
       WHEN is_blocking THEN withheld.reason ELSE caveat END,
     lookup = CASE WHEN rows > 0 THEN
-      pg_temp.build_row_lookup(q.name, ARRAY(SELECT key FROM unexplained WHERE name = q.name ORDER BY key LIMIT 5)) END
+      pg_temp.build_row_lookup(q.name,
+        ARRAY(SELECT key FROM unexplained WHERE name = q.name ORDER BY key LIMIT 5)) END
   FROM tables LEFT JOIN withheld USING (name)
   LEFT JOIN (SELECT name, count(*) AS busy, count(*) FILTER (WHERE mismatches = 0) AS unseen FROM busy GROUP BY 1)
     AS counts USING (name)

@@ -32,7 +32,8 @@ CREATE FUNCTION pg_temp.extract_columns(row_json jsonb, names text[]) RETURNS te
 RETURN ARRAY(SELECT row_json->>name FROM unnest(names) AS name);
 
 -- Returns the keys from the temporary table `staged` that match a row of `relation`, according to `condition`.
-CREATE FUNCTION pg_temp.find_matching_keys(relation regclass, condition text) RETURNS SETOF text[] LANGUAGE sql AS $$
+CREATE FUNCTION pg_temp.find_matching_keys(relation regclass, condition text) RETURNS SETOF text[]
+LANGUAGE sql AS $$
   SELECT key FROM pg_temp.run_as_owner(relation, 'key text[], old_row jsonb, new_row jsonb', format(
     'SELECT s.key, NULL::jsonb, NULL::jsonb FROM pg_temp.staged AS s WHERE EXISTS (SELECT FROM %s %s AS t WHERE %s)',
     (SELECT 'ONLY' FROM pg_class WHERE oid = relation AND relkind = 'r'), relation, condition))

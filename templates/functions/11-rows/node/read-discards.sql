@@ -28,7 +28,8 @@ BEGIN
   DELETE FROM staged;
   INSERT INTO staged (new_row, copies, origin, at)
   SELECT DISTINCT key, copies, origin, at
-  FROM discards, pg_temp.extract_key(t, remote_new_tup) AS new_key, pg_temp.extract_key(t, remote_old_tup) AS old_key,
+  FROM discards, pg_temp.extract_key(t, remote_new_tup) AS new_key,
+    pg_temp.extract_key(t, remote_old_tup) AS old_key,
     LATERAL (VALUES (new_key, 1), (nullif(old_key, new_key), 0)) AS keys (key, copies)
   WHERE name = wanted AND greatest(at, discarded_at) >= since AND key IS NOT NULL;
   RETURN QUERY SELECT * FROM pg_temp.read_as_owner(NULL::version, t, format(

@@ -78,7 +78,8 @@ LANGUAGE sql AS $$
 -- Returns the key and hash of each row in the buckets (groups of rows) that the argument `wanted` lists. Those are
 -- the buckets whose checksums differ between nodes. For a table without a key, returns each row hash with its
 -- count.
-CREATE FUNCTION pg_temp.list_row_hashes(name text, bounds text[], buckets int, wanted bigint[]) RETURNS SETOF checksum
+CREATE FUNCTION pg_temp.list_row_hashes(name text, bounds text[], buckets int, wanted bigint[])
+RETURNS SETOF checksum
 LANGUAGE sql AS $$
   SELECT hashes.* FROM pg_temp.get_table(name) AS t, pg_temp.read_as_owner(NULL::checksum, t, format(
     'SELECT %s::text, %s FROM %s AND %s AND %s AND mod(%s, %s) = ANY (%L::bigint[]) %s',
