@@ -195,7 +195,7 @@ edit_plan() {
   local name
   lose_primary
   for name in from-backup new-swarm new-address; do
-    refused_with 64 'phases 1 to 4 start this script' "${three}/rare/${name}.sh@host-1"
+    refused_with 64 'do not run this script directly' "${three}/rare/${name}.sh@host-1"
   done
   recovered host-1 'Next: host-2/6-reattach.sh' "${fenced[@]}"
   refute_output --partial 'rare/'

@@ -250,7 +250,7 @@ advise_restart_of_new_instances() {
   jq -nr 'input.closed as $nodes | input.instances[]? | select(IN(.node_name; $nodes[]?)) | "\(.id) \(.host_id)"' \
     "${directory}"/{record,database}.json | while read -r instance host; do
     restart=$(describe_how_to_restart_instance "${instance}")
-    warn "if the error below is that ${instance} on ${host} refuses connections or could not be restarted, ${restart}"
+    warn "the error below may say that ${instance} on ${host} refuses connections, or could not be restarted. In that case, ${restart}"
   done
 }
 
