@@ -62,7 +62,7 @@ test('a predicate aborts if it cannot tell, unless its caller asks again or then
     'has_foreign_swarm_certificate', // the wait for the Swarm asks again
     'has_recovered_without', // the start guard lets a host boot while its peers are silent
     'has_replacement_swarm_node', // the operator is sent to that machine, which knows
-    'has_too_few_managers', // nothing is revived, and the next script requires a leader
+    'has_too_few_managers', // no new Swarm cluster is forced, and the next script requires a leader
     'has_workflow_ended', // the wait for the task asks again
     'is_backup_decodable', // it judges the status itself
     'is_name_unknown', // the lookup then counts as unanswered, which stops the script

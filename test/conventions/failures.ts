@@ -14,11 +14,11 @@ export interface Lapse {
  * What becomes of a command's status: a condition has `tested` it, it is `returned` as that of its function or
  * substitution, or only `set -e` would see it.
  */
-type Fate = 'tested' | 'returned' | 'unwatched';
+type StatusUse = 'tested' | 'returned' | 'unwatched';
 
 interface Use {
   readonly node: SyntaxNode;
-  readonly fate: Fate;
+  readonly statusUse: StatusUse;
   /** Whether it is inside a condition of the same function. */
   readonly isInCondition: boolean;
 }
@@ -53,24 +53,28 @@ const listNodes = (node: SyntaxNode): readonly SyntaxNode[] => [
   ...listChildren(node).flatMap(listNodes),
 ];
 
-/** Every simple command and pipeline below a node, with the fate of its status. */
-function listUses(node: SyntaxNode, fate: Fate, isInCondition: boolean): readonly Use[] {
-  const visit = (child: SyntaxNode, childFate: Fate) =>
-    listUses(child, childFate, isInCondition || childFate === 'tested');
+/** Every simple command and pipeline below a node, with the statusUse of its status. */
+function listUses(node: SyntaxNode, statusUse: StatusUse, isInCondition: boolean): readonly Use[] {
+  const visit = (child: SyntaxNode, childStatusUse: StatusUse) =>
+    listUses(child, childStatusUse, isInCondition || childStatusUse === 'tested');
   const children = listChildren(node);
   switch (node.type) {
     case 'Script':
     case 'CompoundList':
       return children.flatMap((child) =>
-        visit(child, child === children.at(-1) ? fate : 'unwatched'),
+        visit(child, child === children.at(-1) ? statusUse : 'unwatched'),
       );
     case 'Statement':
-      return visit(node.command, node.background ? 'returned' : fate);
+      return visit(node.command, node.background ? 'returned' : statusUse);
     case 'AndOr':
-      return children.flatMap((child) => visit(child, child === children.at(-1) ? fate : 'tested'));
+      return children.flatMap((child) =>
+        visit(child, child === children.at(-1) ? statusUse : 'tested'),
+      );
     case 'If':
     case 'Elif':
-      return children.flatMap((child) => visit(child, child === node.clause ? 'tested' : fate));
+      return children.flatMap((child) =>
+        visit(child, child === node.clause ? 'tested' : statusUse),
+      );
     case 'While':
       return [...visit(node.clause, 'tested'), ...visit(node.body, 'unwatched')];
     case 'For':
@@ -81,16 +85,22 @@ function listUses(node: SyntaxNode, fate: Fate, isInCondition: boolean): readonl
     case 'ProcessSubstitution':
       return children.flatMap((child) => visit(child, 'returned'));
     case 'Pipeline': {
-      const own = node.prefixes.length > 0 ? 'tested' : fate;
+      const own = node.prefixes.length > 0 ? 'tested' : statusUse;
       const stages = node.commands.flatMap((stage) =>
         listUses(stage, 'returned', isInCondition || own === 'tested'),
       );
-      return [{ node, fate: own, isInCondition: isInCondition || own === 'tested' }, ...stages];
+      return [
+        { node, statusUse: own, isInCondition: isInCondition || own === 'tested' },
+        ...stages,
+      ];
     }
     case 'Command':
-      return [{ node, fate, isInCondition }, ...children.flatMap((child) => visit(child, fate))];
+      return [
+        { node, statusUse, isInCondition },
+        ...children.flatMap((child) => visit(child, statusUse)),
+      ];
     default:
-      return children.flatMap((child) => visit(child, fate));
+      return children.flatMap((child) => visit(child, statusUse));
   }
 }
 
@@ -128,7 +138,7 @@ function canFail(node: SyntaxNode, functions: readonly BashFunction[], seen: str
   if (called === undefined) return true;
   return getUses(called).some(
     (use) =>
-      (use.fate !== 'tested' && canFail(use.node, functions, [...seen, name])) ||
+      (use.statusUse !== 'tested' && canFail(use.node, functions, [...seen, name])) ||
       (use.node.type === 'Command' &&
         use.node.name?.text === 'return' &&
         use.node.args[0]?.text !== '0' &&
@@ -147,8 +157,8 @@ export function findUncheckedCommands(functions: readonly BashFunction[]): reado
   return functions.flatMap((each) =>
     getUses(each)
       .filter(
-        ({ fate, isInCondition }) =>
-          fate === 'unwatched' && (isInCondition || unguarded.has(each.name)),
+        ({ statusUse, isInCondition }) =>
+          statusUse === 'unwatched' && (isInCondition || unguarded.has(each.name)),
       )
       .filter(({ node }) => canFail(node, functions, []))
       .map(({ node }) => describe(each, node)),
@@ -176,7 +186,9 @@ function findOutermostSubstitutions(node: SyntaxNode): readonly SyntaxNode[] {
 export function findFailuresAsAnswers(one: BashFunction): readonly Lapse[] {
   if (!isPredicate(one.name)) return [];
   return getUses(one)
-    .filter(({ node, fate }) => fate !== 'unwatched' && listNodes(node).some(isSubstitution))
+    .filter(
+      ({ node, statusUse }) => statusUse !== 'unwatched' && listNodes(node).some(isSubstitution),
+    )
     .filter(({ node }) => !/^(.|\\\n)*\|\| abort\b/u.test(one.text.slice(node.end)))
     .map(({ node }) => describe(one, node));
 }

@@ -146,7 +146,7 @@ test('a restored node rejects clients until it is complete, even if the opening 
     await restore(),
     1,
     'Opening db1:n1',
-    'refuses connections or could not be restarted',
+    'refuses connections, or could not be restarted',
     /pgedge.instance.id=db1-n1-\w+/u,
     'the update of db1 failed',
   );

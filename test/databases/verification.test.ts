@@ -176,7 +176,11 @@ test.each([
 ])('%s answering %i %j never passes', async (path, status, body) => {
   const { cluster, verify } = await startWith('healthy-three-nodes');
   cluster.overrides.set(`GET ${path}`, [status, body]);
-  expectExit(await verify(), 75, /the list of databases|NOT VERIFIED .* could not read it/u);
+  expectExit(
+    await verify(),
+    75,
+    /the list of databases|NOT VERIFIED .* could not read the database/u,
+  );
 });
 
 test('a stopped instance is not verified, and passes only while the last word in its task history is stop', async () => {

@@ -129,7 +129,7 @@ test_recovery() {
   expect_exit 0 'phase 1' "${prepare}" --apply "${fenced[@]}"
   expect_text 'Retrying on the copied data without the Raft snapshot'
   expect_equal 'swarm init --force-new-cluster --advertise-addr 192.168.104.1' "$(<"${WORK}/swarm/init")" \
-    'the Swarm is revived on the address that the machine has'
+    'a new Swarm cluster is forced on the address that the machine has'
   expect_equal "${original}" "$(list_file_checksums)" 'phase 1 leaves the data untouched'
   expect_exit 0 'phase 1 again' "${prepare}" --apply "${fenced[@]}"
   expect_exit 0 'phase 2' "${restore}" --apply

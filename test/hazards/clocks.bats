@@ -11,7 +11,7 @@ load ../scripts/case
 @test "an unreadable remote clock does not count as synchronized" {
   world_before "${reattach}"
   fault 'curl */v1/version' hang
-  refused 75 'could not read the time' "${reattach}"
+  refused 75 'could not compare clocks' "${reattach}"
 }
 
 @test "data with timestamps in the future is restored" {

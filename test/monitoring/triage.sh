@@ -203,7 +203,7 @@ expect_json '[.controlPlane, .swarm]' '[{"unit":"running"},null]'
 expect_text 'the start guard is not installed'
 expect_valid_evidence
 
-echo '# Swarms that phase 1 cannot revive'
+echo '# Swarms in which phase 1 cannot force a new cluster'
 expect_no_revival() {
   expect_status 3 "$1"
   expect_text "$1"

@@ -52,11 +52,11 @@ export function createHesitantOperator(notes: Notes, seed: number) {
     let regretsAnswer = false;
     let lastScreen = '';
 
-    function chooseFate(lost: string): string {
-      const fate = getCorrectDecision(notes, lost);
+    function chooseDecision(lost: string): string {
+      const decision = getCorrectDecision(notes, lost);
       if (isAstray) return 'return';
-      if (!hesitates('wrong-answer', 20)) return fate;
-      if (fate !== 'return') return 'return';
+      if (!hesitates('wrong-answer', 20)) return decision;
+      if (decision !== 'return') return 'return';
       regretsAnswer ||= !isExpendable(lost);
       return 'replace';
     }
@@ -74,7 +74,7 @@ export function createHesitantOperator(notes: Notes, seed: number) {
     const truthful = createAnswers(notes, host);
     const answers: Answers = {
       ...truthful,
-      decision: chooseFate,
+      decision: chooseDecision,
       fencing: isAstray ? () => 'no' : truthful.fencing,
       partition: () => (hesitates('not-sure', 30) ? 'not sure' : 'no'),
       confirmation: decide,
