@@ -33,7 +33,7 @@ const harmlessUses = [
   // check.sh sends its only transaction to a temporary etcd, which runs on a copy of the data.
   /^etcdctl --dial-timeout \S+ --command-timeout \S+ (get |txn -w json$)/u,
   /^curl(?= )(?!.* (-X (?!GET )|--request|-T|--upload-file|-O|--output|-o (?!\/dev\/null )))(?=.* -X GET |(?!.* (-d|--data|--json|-F|--form)))/u,
-  // A script kills only processes that it has started, so `kill` is never allowed with a literal process ID.
+  // `kill` is allowed only with a process ID from a variable, because a script may kill only its own processes.
   /^kill( -(\w+|-))?( -?\??)+$/u,
   /^bash -c <\/dev\/tcp\/\S+ \S+ \S+$/u,
   /^flock (--shared --nonblock .* true|--timeout \S+ --conflict-exit-code 3 \?)$/u,

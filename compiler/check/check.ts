@@ -15,8 +15,8 @@ export interface Checks {
   readonly required: boolean;
   readonly progress: (doing: string) => void;
   /**
-   * Prints a permanent line of output. The callback `progress` differs: it overwrites its previous line, and prints
-   * only on a terminal.
+   * Prints a line that stays on the screen. In contrast, `progress` overwrites its previous line, and prints only on a
+   * terminal.
    */
   readonly announce?: (line: string) => void;
 }

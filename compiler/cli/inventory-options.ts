@@ -61,8 +61,8 @@ export function parseOutputPath(given: string, before?: string): string {
 }
 
 /**
- * Rejects a value that looks like an option. If $DIR is empty, `--out $DIR --strict` would otherwise write to a
- * directory named --strict.
+ * Rejects an option's value that is empty or looks like another option. For example, with an empty $DIR, `--out $DIR
+ * --strict` would write to a directory named --strict.
  */
 function rejectOptionAsValue(given: string): string {
   if (given === '') throw new InvalidArgumentError('It is empty.');

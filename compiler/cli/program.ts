@@ -61,8 +61,8 @@ export function createProgram(): Command {
   plan.hook('preAction', (_, command) => {
     if (command.args.includes('')) exitWithUsage(command, 'an argument is empty');
   });
-  // The help ends with the manual's path. Use addHelpText for it, because a `remark` would also go into the man page.
-  // The man page must not depend on where plan is installed.
+  // End --help with the manual's path. That path depends on where plan is installed, so it must stay out of the man
+  // page. So use addHelpText: the `remark` field of setHelp would appear in the man page too.
   const manual = fileURLToPath(new URL('templates/manual/README.md', packageRoot));
   return setHelp(plan, {
     examples: {

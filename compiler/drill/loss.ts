@@ -60,7 +60,7 @@ export function resolveLostHosts(
   return { ok: true, lost };
 }
 
-/** Returns why this incident cannot include a failover behind a network partition, or null if it can. */
+/** Checks that the drill can simulate a failover behind a network partition. Returns the obstacle, or null. */
 export function findPartitionBlocker(incident: Incident, path: string): Diagnostic | null {
   const servers = incident.hosts.filter(({ mode }) => mode === 'server');
   const lost = servers.filter(

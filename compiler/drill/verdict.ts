@@ -33,7 +33,7 @@ export function judgeDrill(incident: Incident): Verdict {
   const lostRows = rows?.filter((row) => !keptRows.includes(row)) ?? [];
   const writes = listLostWrites(incident);
   const dropped = hosts.filter(({ id }) => readLines('dropped-hosts').includes(id));
-  // Dropping a host with an intact disk is a mistake, unless the inventory asks for it with `rejoin: guide`.
+  // Removing a host whose disk is intact is a mistake, unless the inventory asks for that (`rejoin: guide`).
   const needless = dropped.filter(
     ({ outcome }) => rejoin !== 'guide' && (outcome === 'alive' || outcome === 'returning'),
   );

@@ -32,9 +32,9 @@ const roleOfWord = {
 const words = Object.keys(roleOfWord) as readonly (keyof typeof roleOfWord)[];
 
 /**
- * Parses a script name of an earlier release into the kind of script, the host it runs on, and the host it acts on. A
- * name such as `remove-A-on-B` is ambiguous if a host ID contains `-on-`. The known IDs in `hosts` are therefore tried
- * first.
+ * Parses a script name of an earlier release. Returns the kind of script, the host that it runs on, and its target
+ * host. A host ID may contain `-on-`, which makes a name such as `remove-A-on-B` ambiguous. So B is first looked for
+ * among the known IDs in `hosts`.
  */
 export function parseOldScriptName(path: string, hosts: readonly string[] = []) {
   const name = path.replace(/^(?:.*\/)?(?:\d+-)?|\.sh$/gu, '');
@@ -47,8 +47,8 @@ export function parseOldScriptName(path: string, hosts: readonly string[] = []) 
 }
 
 /**
- * Parses the script names in a log of an earlier release. A name such as `remove-A-on-B` can be hard to split into its
- * two host IDs. The IDs are therefore first collected from the names with only one host.
+ * Parses all script names in a log of an earlier release. The first pass collects host IDs from the names that contain
+ * only one host. The second pass uses those IDs to split ambiguous names such as `remove-A-on-B`.
  */
 export function parseOldScriptNamesInLog(names: readonly string[]) {
   const hosts = names

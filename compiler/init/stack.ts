@@ -86,8 +86,8 @@ function keepAgreedFacts(all: readonly ClusterFacts[]): ClusterFacts {
 }
 
 /**
- * Returns the Docker socket that all services use, or a placeholder if they differ. Other settings are simply left out
- * if the services disagree. That would not work for the socket, which would then silently get its default.
+ * Returns the Docker socket that all services use. If the services disagree, returns a placeholder for the user to fill
+ * in. Leaving the setting out, as for other disagreements, would silently select the default socket.
  */
 function mergeDockerSockets(
   services: readonly ReturnType<typeof readServiceFacts>[],

@@ -55,9 +55,7 @@ const scriptObject = z.strictObject({
 });
 export type Script = ValueOf<typeof scriptObject>;
 
-/**
- * One run of a script in the recovery. The step is skipped if the host that it acts on is chosen as the recovery host.
- */
+/** One run of a script in the recovery. A step is skipped if its `target` ends up being the recovery host. */
 const stepObject = z.strictObject({
   role,
   /** The host that the step acts on, or null for the recovery host. */
@@ -105,7 +103,7 @@ const planRecovery = z.strictObject({
   /** The value for etcdutl's --bump-revision, or null to leave the revision as it is. */
   revisionBump: z.int().nullable(),
   rewriteMembership: settings.rewriteMembership.unwrap(),
-  /** How many seconds phase 3 waits for etcd's running clients to replace their old auth tokens. 0 skips the wait. */
+  /** How many seconds phase 3 gives Patroni and the client hosts to log in to etcd again. 0 skips the wait. */
   tokenWindow: settings.tokenWindow.unwrap(),
   rejoin: settings.rejoin.unwrap(),
   restart: settings.restart.unwrap(),
@@ -146,7 +144,7 @@ const planObject = z.strictObject({
    * reformatting the file does not change the digest.
    */
   inventory: sha256,
-  /** A digest of the inventory that is part of the name of each recovery's directory on the hosts. */
+  /** A second digest of the inventory, used in the names of the recovery directories on the hosts. */
   runDigest: sha256,
   cluster: clusterObject,
   recovery: planRecovery,

@@ -2,7 +2,7 @@
 
 import { type Change, readChangeList } from '../emit/changes/list.ts';
 
-/** An entry in a script's list of changes that only the old version or only the new version has. */
+/** One difference between the old and the new version of a script's list of changes. */
 export interface ListEdit {
   /** The name of the bash function for the step that makes the change. */
   readonly name: string;

@@ -25,8 +25,9 @@ import { countLines } from './sections.ts';
 export interface NamedDigest {
   readonly sha256: string;
   /**
-   * A digest that stays the same when the inventory is edited. For an unmodified script of this release, it leaves out
-   * the inventory's values. Those values are reviewed separately: each setting and each host has a digest of its own.
+   * The digest to compare with an earlier review. It leaves out the inventory's values if the script is unmodified and
+   * from this release. Editing the inventory then does not make the script look new. Each setting and each host has a
+   * digest of its own, so those values still get reviewed.
    */
   readonly comparable: string;
   readonly name: string;
@@ -49,7 +50,10 @@ const documents =
 
 export const isDocument = (path: string): boolean => documents.test(path);
 
-/** Returns a script's text, an empty string for other executables, and null for documents. */
+/**
+ * Returns the text to review in a bundle's file. That is '' for an executable other than a script, and null for a
+ * document or a missing file.
+ */
 export function readExecutable(bundle: OpenBundle, path: string): string | null {
   if (isDocument(path) || !bundle.scan.files.has(path)) return null;
   return (path.endsWith('.sh') && readBundleFile(bundle, path)) || '';
@@ -112,8 +116,8 @@ export function listReviewDigests(
 function getScriptWithoutSharedCode(text: string): string {
   const { main, functions } = splitScript(text);
   if (isRecoveryScript(text)) return main;
-  // In earlier releases, a script such as triage.sh had no headings above its library functions, and its digest covered
-  // the whole file. Return such a script whole, so that its digest stays the same.
+  // Return the whole text if no function is marked as shared. That happens with a script such as triage.sh from an
+  // earlier release. Its digest covered the whole file then, and must stay the same.
   const shared = functions.filter(({ module }) => module !== '');
   return shared.length === 0 ? text : removeFunctions(text, shared);
 }

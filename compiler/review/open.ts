@@ -44,8 +44,8 @@ export function readBundleFile({ directory, scan }: OpenBundle, path: string): s
 }
 
 /**
- * Returns the text of a script such as 1-prepare.sh, which ends with the shared runtime. Returns null for an unreadable
- * file, and for any other file, such as triage.sh.
+ * Returns the text of a recovery script, such as 1-prepare.sh. A recovery script is one that ends with the shared
+ * runtime. Returns null if the file is unreadable, or is of another kind, such as triage.sh.
  */
 export function readRecoveryScript(bundle: OpenBundle, path: string): string | null {
   const text = path.endsWith('.sh') ? readBundleFile(bundle, path) : null;

@@ -32,11 +32,11 @@ export interface ReviewResult {
   readonly absent: readonly string[];
   /** The changes that the scripts can make. Empty for early releases, whose scripts do not list their changes. */
   readonly changes: ChangeSummary;
-  /** Every kind of script, with the number of lines to read. The scripts that a typical recovery runs come first. */
+  /** The scripts to read, grouped by kind, with line counts. Scripts used in a typical recovery come first. */
   readonly readingList: readonly { readonly paths: readonly string[]; readonly lines: number }[];
   /**
-   * The code in two portions: what a typical recovery runs, and the rest. Each is grouped by library folder, except in
-   * bundles of early releases.
+   * The code to review, in two parts: the code used in a typical recovery, and the rest. Within each part, functions
+   * are grouped by library folder. Bundles of early releases have no such groups.
    */
   readonly parts: Readonly<Record<keyof CodeParts, ReturnType<typeof summarizeCodePortion>>>;
   readonly digests: readonly NamedDigest[];
@@ -85,6 +85,7 @@ export async function reviewBundle(
   };
 }
 
+/** Parses the bundle's plan.json. Returns null if the file is invalid, or the bundle is from an earlier release. */
 function readPlanUnlessOldBundle({ isEarlier, scan }: OpenBundle): Plan | null {
   const read = isEarlier ? null : readPlan(scan.texts.get('plan.json') ?? '', 'plan.json');
   return read?.ok ? read.plan : null;
@@ -96,8 +97,9 @@ const utilities = [
 ];
 
 /**
- * Reads a bundle's scripts in the order in which the compiler generated them. A shared function's lines are counted in
- * the first script that has it. Any other order would therefore give different line counts from AUDIT.md.
+ * Reads a bundle's scripts, in the order in which the compiler generated them. The order matters because a shared
+ * function is counted only in the first script that contains it. In another order, the line counts would differ from
+ * those in AUDIT.md.
  */
 function readScripts(bundle: OpenBundle, plan: Plan | null) {
   const planned =
@@ -109,7 +111,7 @@ function readScripts(bundle: OpenBundle, plan: Plan | null) {
     if (text) reading.add(path, text);
     if (text && isRecoveryScript(text)) ofJobs.add(path);
   }
-  // Skip the functions that a script such as triage.sh defines for itself, because that script's digest covers them.
+  // Keep only shared functions. A function private to a script such as triage.sh is covered by that script's digest.
   const sharedCode = reading
     .shared()
     .filter(({ subject, scripts }) => subject !== '' || scripts.some((path) => ofJobs.has(path)));

@@ -71,8 +71,8 @@ export function createScriptEmitter(plan: Plan, templates: Templates) {
       ...(host && getHostConstants(plan, host)),
       ...(host && jobs[role].runsOn === 'recovery host' && getRecoveryConstants(plan, host)),
       ...clusterConstants,
-      // Leave the other client hosts out of a client host's scripts. Otherwise the size of a bundle would grow with the
-      // square of the number of hosts.
+      // A client host's scripts list only the servers and that host. Listing all hosts in every script would make the
+      // bundle grow with the square of the number of hosts.
       ...(host?.mode === 'client' ? getHostArrayConstants(plan, [...servers, host]) : allHosts),
     };
   }

@@ -59,8 +59,8 @@ function checkSnapshotSource(draft: Draft, report: Reporter): readonly Diagnosti
 }
 
 /**
- * If the recovery host is a new machine, requires a backup and a stack file. Such a machine has no etcd data of its
- * own, and its Swarm is created from the stack file.
+ * Checks that the inventory names a backup and a stack file if the recovery host is a new machine. A new machine needs
+ * the backup because it has no etcd data, and the stack file to set up its Swarm.
  */
 function checkNewMachineInputs(draft: Draft, report: Reporter): readonly Diagnostic[] {
   const host = findRecoveryHost(draft);

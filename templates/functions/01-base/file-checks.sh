@@ -1,4 +1,4 @@
-# Checks files with programs such as openssl. If the program itself malfunctions, the file is not reported as bad.
+# Checks files with programs such as openssl, and tells a bad file apart from a malfunction of the program.
 
 is_certificate() {
   local file="$1"
@@ -6,7 +6,7 @@ is_certificate() {
   is_successful '^1 .*(unable to load|could not (read|find)) certificate' openssl x509 -noout -in "${file}"
 }
 
-# Runs openssl and prints its output. For a bad or missing certificate or key, prints openssl's error and succeeds.
+# Runs openssl and prints its output, including errors. A bad or missing certificate or key still counts as success.
 get_openssl_output() {
   local unreadable='unable to load|could not (read|find|open)|error loading file'
   get_output_allowing_failure "^[12] .*(${unreadable}|verification failed|does not match)" openssl "$@"
@@ -23,7 +23,7 @@ verify_directory_checksums() (
   cd -- "${directory}" && sha256sum --check --strict "${@:2}" >/dev/null
 )
 
-# Succeeds if a directory is a mount point. For "no", mountpoint exits with 32, or with 1 before util-linux 2.37.
+# Succeeds if a directory is a mount point. If it is not, `mountpoint` exits with 32 (1 before util-linux 2.37).
 is_mount_point() {
   local directory="$1"
   is_successful '^(1|32) .*(is not a mountpoint|no such file or directory)' mountpoint -- "${directory}"

@@ -1,7 +1,7 @@
 # Finds etcd members and certificates that still use a host's old IP address after that address has changed.
 
-# Exits unless etcd has stopped at the former address of every server that has moved. The machine at that address could
-# still be running the old cluster. The other checks would miss that machine, because they probe only the new address.
+# Exits unless etcd has stopped at each moved server's old IP address. A machine at the old address could still be
+# running the old cluster. The other checks would miss that machine, because they probe only the new address.
 require_no_etcd_at_old_addresses() {
   local seconds="${1:-1.3}" # allows for one lost packet
   local host former url listening fix

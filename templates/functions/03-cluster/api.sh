@@ -146,7 +146,7 @@ require_synchronized_clock() {
   fi
 }
 
-# Exits unless this machine has the certificate files that are needed to call the API, if it uses TLS.
+# Exits unless this machine has the certificate files for calling the API. An API without TLS needs none.
 require_api_certificates() {
   local argument
   for argument in "${API_TLS[@]}"; do

@@ -61,7 +61,7 @@ get_etcd_fatal_error() {
     (fromjson? | objects | select(.level | IN("panic", "fatal")) | "\(.msg): \(.error // "")"))' "${log_file}"
 }
 
-# Exits unless the temporary etcd has failed because of damaged data, and not because of a problem with this machine.
+# Exits unless damaged data is what made the temporary etcd fail. Other causes, such as low memory, end the script.
 require_etcd_error_about_data() {
   local failure="$1"
   local files='wal|snap|database|backend|bucket|raft|member|version'

@@ -68,7 +68,7 @@ probe_server() {
   echo unreachable
 }
 
-# Prints the state of a server that has an open port, in the format of probe_server.
+# Does the work of probe_server for one address with an open port: prints the server's state, such as `serving`.
 probe_server_at_urls() {
   local api_url="$1" client_url="$2" peer_url="$3"
   local has_leader api_state='silent' voters revision
@@ -87,7 +87,7 @@ probe_server_at_urls() {
   fi
 }
 
-# Probes servers in parallel, and sets STATE_OF, REVISION_OF, VOTERS_OF and HAS_LEADER_OF for each.
+# Probes servers in parallel. Stores the results by host in STATE_OF, REVISION_OF, VOTERS_OF and HAS_LEADER_OF.
 probe_etcd_servers() {
   local servers="$1" seconds="${2:-}"
   local answers host state revision voters has_leader
@@ -104,7 +104,7 @@ probe_etcd_servers() {
   done <<<"${answers}"
 }
 
-# Prints a server's name, followed by its state from probe_server.
+# Probes a server, and prints its name and state on one line, such as `host-2 serving`.
 describe_server() {
   local seconds="$1" host="$2"
   printf '%s ' "${host}"

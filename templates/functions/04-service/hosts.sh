@@ -42,8 +42,8 @@ require_known_host() {
   if ! is_one_of "${host}" "${HOSTS[@]}"; then die 64 "${host} is not a host of this cluster" "choose from: ${HOSTS[*]}"; fi
 }
 
-# Sets RECOVERY_HOST from the option --recovery-host. Without that option, uses the inventory's recovery host if there
-# is only one, and otherwise the argument.
+# Sets RECOVERY_HOST to the first of these that exists: the option --recovery-host, the only recovery host that the
+# inventory allows, or this function's argument.
 select_recovery_host() {
   local host="${1:-}"
   if ((${#RECOVERY_HOSTS[@]} == 1)); then host="${RECOVERY_HOSTS[0]}"; fi

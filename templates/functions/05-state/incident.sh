@@ -20,8 +20,8 @@ is_cluster_verified() {
   has_same_items "${record%% repair:*}" "verified ${REGISTERED_HOSTS//$'\n'/ }"
 }
 
-# Prints the databases that need a decision by the operator, according to the last verification. The names are separated
-# by commas. The argument is the value of the etcd key plan-recovery/incident.
+# Prints the databases for which the last verification has asked the operator to decide something, separated by commas.
+# The argument is the value of the etcd key plan-recovery/incident.
 get_databases_awaiting_decision() {
   local record="$1"
   if [[ "${record}" == *' repair:'* ]]; then

@@ -2,10 +2,11 @@
 # quorum-rule.jq first. The input is that file's list of servers, with two optional fields: `clusterId`
 # (etcd's cluster ID), and `reportsNoLeader` (the server has said that it has no leader).
 
-# Lists the servers outside $cluster that have their own leader (`serving`), or may have one (`unknown`). A
-# server is outside if its cluster ID differs, or if $cluster.members lacks its name. The ID alone is not
-# enough, because etcd keeps it on --force-new-cluster. A server that answers only on its peer port may have a
-# leader and just be slow. So it counts as `unknown` if a majority of its voting members is up.
+# Looks for a second etcd cluster besides $cluster. Returns the outside servers that have a leader
+# (`serving`) or may have one (`unknown`). A server is outside if it has another cluster ID, or is missing
+# from $cluster.members. Both tests are needed, because --force-new-cluster keeps the cluster ID.
+# A server that answers only on its peer port may just be slow to show its leader. So it counts as `unknown`
+# if a majority of its voting members is up.
 def find_other_cluster($cluster):
   map(select((.clusterId and $cluster.clusterId and .clusterId != $cluster.clusterId)
     or ($cluster.members and (.id | IN($cluster.members[]) | not))))

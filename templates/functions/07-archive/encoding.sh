@@ -17,8 +17,8 @@ get_backup_format() {
   esac
 }
 
-# Exits unless the age private key from --identity is non-empty, if that option is given.
-# Copies the key to the in-memory scratch directory, because the key may come from a pipe that can be read only once.
+# Exits unless any key given with --identity is non-empty.
+# Saves that age private key in the in-memory scratch directory, because a key from a pipe can be read only once.
 load_age_private_key() {
   local identity="${OPTIONS[--identity]:-}"
   if [[ -z "${identity}" || -e "${SCRATCH}/identity" ]]; then return; fi
@@ -66,8 +66,8 @@ decode_backup() {
   fi
 }
 
-# Succeeds if age or a decompressor has reached a verdict on the backup: intact, damaged or wrong key. Fails if the
-# program stopped for an unrelated reason, such as a lack of memory.
+# Succeeds if the exit status and error of age or a decompressor say something about the backup: it is intact, it is
+# damaged, or the key is wrong. Fails if the program stopped for an unrelated reason, such as a lack of memory.
 is_decoder_result_conclusive() {
   local status="$1" error="$2"
   local cut_off='unexpected (end of|eof)|premature end|ends unexpectedly'
@@ -79,9 +79,9 @@ is_decoder_result_conclusive() {
   has_valid_answer "^[12] .*(${cut_off}|${damaged}|${foreign}|${encrypted})" "${status}" "${error}"
 }
 
-# Succeeds if a backup archive can be decrypted and decompressed to its end. To find out which program fails, this runs
-# the first program alone, then the first two, and so on. In a full pipeline, one program's failure looks like a
-# truncated file to the next program.
+# Succeeds if a whole backup archive can be decrypted and decompressed. The decoders, such as age and gzip, are added to
+# the pipeline one at a time, to show which one fails. In a full pipeline, one decoder's failure would look like a
+# truncated file to the next decoder.
 is_backup_decodable() {
   local file="$1" directory="$2"
   local count error status=0

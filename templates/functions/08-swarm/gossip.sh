@@ -5,8 +5,8 @@
 # After that announcement, the other Swarm nodes try to reconnect only once a minute. Without it, they try every second.
 # So these functions block the announcement with a temporary routing rule.
 
-# Adds a routing rule that drops Docker's outgoing gossip, so that other Swarm nodes never hear this node leave, and
-# reconnect to it sooner. This only saves time, so a failure is ignored. A reboot removes the rule.
+# Adds a routing rule that drops Docker's outgoing gossip. The other Swarm nodes then miss this node's announcement that
+# it is leaving, and so reconnect sooner. A failure is ignored, as it only costs time. A reboot removes the rule.
 mute_gossip() {
   if ! has_port_routing_rule_support; then return 0; fi
   EXIT_HOOKS+=(unmute_gossip)

@@ -18,9 +18,10 @@ assess_swarm_membership() {
   esac
 }
 
-# Prints whether this machine is in the recovery host's Swarm: `member NODE_ID`, `foreign` (another Swarm), `none`, or
-# Docker's own state if that is unclear. Compares node IDs, because Swarm and etcd may use different addresses.
-# A list of managers without the recovery host does not prove `foreign`, because Docker may still be reconnecting.
+# Prints this machine's relation to the recovery host's Swarm: `member NODE_ID`, `foreign` (in another Swarm) or `none`.
+# If the relation is unclear, prints Docker's own state.
+# The recovery host is recognized by its node ID, because Swarm and etcd may use different addresses. Its absence from
+# Docker's list of managers is not enough for `foreign`, because Docker may still be reconnecting.
 probe_swarm_membership() {
   local fields node_state node manager known_managers
   DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>/dev/null) || return
@@ -60,11 +61,12 @@ has_foreign_swarm_certificate() {
   [[ -n "${own_id}" && -n "${remote_id}" && "${own_id}" != "${remote_id}" ]]
 } 2>/dev/null
 
+# Reads a Swarm node's certificate from standard input, and prints the ID of its Swarm.
 get_swarm_id() { openssl x509 -noout -subject -nameopt multiline | sed -n 's/^ *organizationName *= *//p'; }
 
-# Sets SWARM_TOKEN from --swarm-token-file, or asks for it. A dry run does not read a pipe or a terminal.
-# The operator may paste Docker's whole join command. The address in that command goes into SWARM_MANAGER, because the
-# Swarm may use a different network or port than the script assumes.
+# Sets SWARM_TOKEN from --swarm-token-file, or asks for the token. A dry run never reads a pipe or a terminal.
+# If the operator pastes a whole "docker swarm join" command, also sets SWARM_MANAGER to the address in that command.
+# The Swarm may use a different network or port than the script assumes.
 require_swarm_token() {
   local role="$1"
   local file="${OPTIONS['--swarm-token-file']:-}" how="on ${RECOVERY_HOST}, run: docker swarm join-token ${role}"
@@ -126,8 +128,8 @@ join_swarm() {
     --data-binary "@${SCRATCH}/swarm-join" http://docker/swarm/join
   error=$(<"${SCRATCH}/output")
   if [[ -z "${error}" ]]; then return; fi
-  # Docker reports a timeout after 20 s, but keeps trying, so the join may still succeed. If the manager has refused the
-  # join, the state is "none" and the wait ends at once.
+  # Wait despite the error: Docker reports a timeout after 20 s, but keeps trying to join. If the manager has refused
+  # the join instead, the probe prints "none", which ends the wait at once.
   poll_until "${DEADLINE_SWARM}" 'Docker to join the Swarm' 'member .*|none|error' probe_swarm_membership || true
   if [[ "${LAST_STATE}" != member* ]]; then
     die_timed_out "could not join the Swarm at ${SWARM_MANAGER}: ${error}" \
@@ -135,8 +137,8 @@ join_swarm() {
   fi
 }
 
-# Prints the JSON body of Docker's request to join a Swarm. Unless the saved Swarm settings have a listen port, this
-# machine listens on the same port as the manager.
+# Prints the JSON body for the Docker API request that joins a Swarm. This machine's listen port comes from its saved
+# Swarm settings, and defaults to the manager's port.
 build_join_request() {
   local address='' listen_address port data_path_address
   # If `address` stays empty, Docker advertises the local address from which it reaches the manager.
@@ -150,8 +152,8 @@ build_join_request() {
       RemoteAddrs: [$remote], JoinToken: .}' <<<"${SWARM_TOKEN}"
 }
 
-# If this machine's address has changed, demotes it to a worker before it leaves the Swarm. It may be a manager of the
-# recovered Swarm, and a manager that simply leaves still counts towards the quorum.
+# Demotes this machine to a worker if its address has changed and it is a manager of the recovered Swarm. This must
+# happen before the machine leaves the Swarm, because a manager that simply leaves still counts towards the quorum.
 demote_own_swarm_manager() {
   local node state
   has_own_address_changed || return 0
@@ -202,8 +204,9 @@ pin_service_here() {
   pin_service "${SERVICE}" "${node}"
 }
 
-# Prints the state of the recovery host's Swarm node, to tell whether this machine is in the recovered Swarm. Seeing a
-# leader is no proof, because the old managers may have elected their own. Their Swarm shows the recovery host as down.
+# Prints the recovery host's node state, as this machine's Swarm sees it. `ready` means that this machine is in the
+# recovered Swarm. A leader alone would not prove that, because the old managers may have elected their own. In their
+# Swarm, the recovery host is down.
 probe_recovery_swarm_node() {
   local node
   node=$(get_registered_swarm_node_id "${RECOVERY_HOST}") || return

@@ -1,6 +1,6 @@
-# Writes a snapshot of this host's etcd data to a file. etcd cannot save a snapshot without quorum, so a temporary
-# one-member etcd applies the write-ahead log to a copy of the data. This function then appends a SHA-256 to the
-# resulting database file, which makes it a snapshot. That is much faster than "etcdctl snapshot save".
+# Writes a snapshot of this host's etcd data to a file. etcd's own snapshot command needs quorum. So a temporary
+# one-member etcd starts on a copy of the data, and brings the database file up to date from the write-ahead log.
+# Appending a SHA-256 then turns that file into a snapshot, which is much faster than "etcdctl snapshot save".
 snapshot_local_etcd_data() {
   local file="$1"
   local copy="${RUN_DIR}/copy"
@@ -45,8 +45,8 @@ append_checksum() {
     && flush_to_disk "${file}"
 }
 
-# Copies etcd/, and retries if the data changed during the copy. etcd need not be stopped for this: without a leader, it
-# writes only when it restarts. Sets COPIED_DIGEST to the digest of the copied data.
+# Copies this host's etcd data directory, and sets COPIED_DIGEST to the digest of the copied data. Retries if the data
+# changed meanwhile. etcd can keep running, because an etcd without a leader writes only when it restarts.
 copy_leaderless_etcd_data() {
   local copy="$1"
   local digest stop_command
@@ -62,9 +62,9 @@ copy_leaderless_etcd_data() {
     "run this script again; if it happens again, stop the Control Plane first: ${stop_command}"
 }
 
-# Prepares another attempt after the temporary etcd has failed to start. After a power cut, etcd's database file can be
-# older than its newest Raft snapshot, which etcd refuses. This renames that snapshot in the copied data, so that etcd
-# replays its write-ahead log instead. Any other kind of failure ends the script.
+# Renames the newest Raft snapshot in the copied data, so that the temporary etcd can start on the next attempt. After a
+# power cut, etcd's database file can be older than that snapshot, and etcd then refuses to start. Without the snapshot,
+# etcd replays its write-ahead log instead. Exits if etcd failed for any other reason.
 skip_newest_raft_snapshot() {
   local copy="$1"
   local failure newest
@@ -88,15 +88,15 @@ require_etcd_servers_in_inventory() {
     host="${key##*/}"
     if is_one_of "${host}" "${SERVERS[@]}"; then continue; fi
     mode=$(get_control_plane_etcd_value "/hosts/${host}" | jq -r '.etcd_mode // ""')
-    # Old Control Plane releases do not record etcd_mode, so trust the inventory if it lists this as a client host.
+    # Old Control Plane releases do not record etcd_mode. It is then enough that the inventory lists the host.
     if [[ -z "${mode}" ]] && is_one_of "${host}" "${HOSTS[@]}"; then continue; fi
     if [[ "${mode}" != 'client' ]]; then require_server_in_inventory "${host}"; fi
   done
 }
 
-# Exits if etcd has raised a CORRUPT alarm about this host's data. The check must come before the restore, which changes
-# the member ID that the alarm refers to. Phase 3 then disarms all alarms. An alarm without a member ID could be about
-# any server, so the operator may override it with --from.
+# Exits if etcd has raised a CORRUPT alarm about this host's data. An alarm that names no member could be about any
+# server, so the operator may override that alarm with --from. The check must come before the restore: an alarm names a
+# member ID, and the restore changes this host's ID. Phase 3 later disarms all alarms.
 require_no_local_corrupt_alarm() {
   local alarms member
   if ! alarms=$(retry_once etcdctl_timed alarm list); then

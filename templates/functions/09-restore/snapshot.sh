@@ -1,5 +1,5 @@
-# Writes the etcd snapshot that phase 2 will restore to RUN_DIR/snapshot.db, from this host's data or from a backup. The
-# files `revision` and `source` next to it record its revision and where it came from.
+# Writes RUN_DIR/snapshot.db, the etcd snapshot for phase 2 to restore. It comes from this host's data or from a backup.
+# Also saves the snapshot's revision in RUN_DIR/revision, and its origin in RUN_DIR/source.
 prepare_snapshot() {
   local candidate="${RUN_DIR}/saving.db" origin="${DATA_DIR}/etcd" revision=0 report backups
   EXIT_HOOKS+=(remove_working_copies)
@@ -18,8 +18,8 @@ prepare_snapshot() {
     run_rare_step from-backup take-backup
     origin="${BACKUP_FILE}" revision="${BACKUP_REVISION}"
   fi
-  # A snapshot of this host's data, or from an archive, has just had its checksum computed. So a restore later in this
-  # script need not verify the snapshot again.
+  # Let a later restore in this script skip the checksum test if the checksum has just been computed. That is the case
+  # for a snapshot of this host's data, and for a snapshot from a backup archive.
   # shellcheck disable=SC2034  # not every script restores
   if [[ "${origin}" == "${DATA_DIR}/etcd" || -e "${SCRATCH}/backup/decoders" ]]; then IS_SNAPSHOT_VERIFIED='yes'; fi
   require_no_newer_data_elsewhere "${revision}"
@@ -56,9 +56,9 @@ die_of_unusable_data() {
   die_offering_backups "${problem}" "${backups}" "${RESTORE[fileRevision]:-}"
 }
 
-# Refuses a restored backup if etcd had raised a CORRUPT alarm about the member that was backed up. The check waits
-# until phase 3, because only a running etcd can list alarms. If the backup does not name its member, every CORRUPT
-# alarm counts. That applies to bare snapshots, and to archives of earlier releases.
+# Exits if the restored backup contains a CORRUPT alarm about the etcd member that it was taken from. Bare snapshots and
+# archives of earlier releases do not name that member, so any CORRUPT alarm in them counts. This check runs as late as
+# phase 3, because only a running etcd can list alarms.
 require_restored_backup_not_corrupt() {
   local alarms="$1"
   local source member=''

@@ -1,6 +1,7 @@
-# Prints one line about the progress of a Control Plane task. Reads the task's log and the result of
-# get_node_copy_progress. The line has the latest step, the data that each new node has received, and the figures in
-# $amounts. The log's own messages are never printed, because they can quote pgBackRest command lines.
+# Prints one line about the progress of a Control Plane task. The inputs are the task's log and the result
+# of get_node_copy_progress. The line shows the latest step, and how much data each new node has received.
+# It ends with $amounts, the progress of replica copies or of pgBackRest. The log's own messages are never
+# printed, because they can quote pgBackRest command lines.
 def describe_resource: {
     postgres_service: "a Postgres service", unit: "a systemd unit", instance: "an instance", node: "a node's primary",
     patroni_config: "Patroni's configuration", postgres_database: "the Postgres database",

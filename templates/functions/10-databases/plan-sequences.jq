@@ -1,7 +1,7 @@
-# Prints a line for each sequence on the rebuilt node that restore-sequence.sql can restore automatically. Reads
-# the nodes' metadata. A sequence qualifies only if the last backup has recorded it. If it was already in use,
-# it must also supply the values of a table column. Only that column shows how far the lost node advanced the
-# sequence after the backup.
+# Lists the rebuilt node's sequences that restore-sequence.sql can restore automatically, one per line. The
+# input is the nodes' metadata. A sequence qualifies only if the last backup has recorded it. A sequence
+# that was in use before that backup must also belong to a table column. Only the values in that column show
+# how far the lost node advanced the sequence after the backup.
 include "expectations";
 
 drop_metadata_of_other_database | .rebuilt as $node

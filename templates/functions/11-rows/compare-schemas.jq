@@ -1,7 +1,7 @@
-# Prints a sentence for each difference between the schemas of a database's nodes. The input's `schemas` has one {node,
-# schema, local} for each node. `local` lists the tables that the node does not replicate. Those tables are skipped
-# here, because find-metadata-drift.jq already reports them.
-# These sentences are a stored format: etcd keeps those that the operator has approved, so do not reword them.
+# Prints a sentence for each difference between the schemas of a database's nodes. The input's `schemas` is
+# an array of {node, schema, local}. `local` lists a node's unreplicated tables. They are skipped here,
+# because find-metadata-drift.jq already reports them.
+# Do not reword the sentences: when the operator approves a difference, its sentence is stored in etcd.
 def describe($subject): group_by(.value) | select(length > 1)
   | "\($subject) is " + (map("\(.[0].value // "missing") on \(map(.node) | join(" and "))") | join(", but "));
 

@@ -1,7 +1,7 @@
 # The repair script saves the result of comparing a database's rows in etcd, under plan-recovery/verdicts/. Verification
 # can then report that result without reading any rows.
 
-# Prints the saved result of a database's last row comparison, or {} if there is none. jq_build_verdict describes it.
+# Prints the saved result of a database's last row comparison, or {}. For its fields, see jq_build_verdict.
 get_comparison_result() {
   local database="$1"
   retry_once get_etcd_value "plan-recovery/verdicts/${database}" | jq -sc 'add // {}' || die_etcd_unreadable
@@ -13,10 +13,12 @@ save_comparison_result() {
   run etcdctl_timed put "plan-recovery/verdicts/${database}" <<<"${verdict}"
 }
 
-# Collects the evidence that decides whether a database's rows must be compared. The argument `primaries` is {NODE:
-# INSTANCE}. Fails, or prints an object with these fields:
-#   verdict   the result of the last comparison     notes   the saved warnings about missing rows
-#   losses    the recorded missed commits           nodes   each node's result of sql_find_irregularities
+# Prints the evidence for deciding whether a database's rows must be compared, or fails. The argument `primaries` is
+# JSON that maps each node to its primary instance. The output is an object with these fields:
+#   verdict   the result of the last comparison
+#   notes     the saved warnings about missing rows
+#   losses    the recorded missed commits
+#   nodes     each node's result of sql_find_irregularities
 gather_row_divergence_evidence() {
   local database="$1" database_name="$2" primaries="$3"
   local verdict losses age listing instance checked sql answers notes=''

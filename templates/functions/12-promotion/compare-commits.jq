@@ -5,16 +5,18 @@
 #   forked_after      the time of the last commit that both have, or null if the fork is older than the listed commits
 #   own, received     how many commits only this instance has: those made on it, and those from other Spock nodes
 #   is_complete       false if there may be more such commits than were counted
-# After a fork, both instances use the same transaction ids for different commits. So a match also needs equal times.
+# `agrees` tests whether both instances have the same commit under one transaction id. It compares the
+# commit times, because after a fork the instances use the same ids for different commits.
 def agrees($mine; $theirs):
   $mine and $theirs and ($mine[0] == $theirs[0] or $mine[0] == null or $theirs[0] == null);
+# Counts the distinct commit times among the [TIME, IS_OWN] pairs that meet a condition.
 def count(condition): [.[] | select(condition)[0] | values] | unique | length;
 
 map_values(.commits | values) | select(length == 2) | keys as [$a, $b] | . as $commits
 | $commits[$a].shared_range as $of_a | $commits[$b].shared_range as $of_b
 
-# The fork is taken to be the lowest transaction id on which the two instances disagree. That transaction may have
-# been open for a while at the fork, so higher ids can still be shared commits. Those are compared too.
+# $fork is the lowest transaction id on which the two instances disagree. That transaction may have begun
+# long before the histories forked. Higher ids can thus still be shared commits, so they are compared too.
 | ([$of_a + $of_b | keys_unsorted[] | select(agrees($of_a[.]; $of_b[.]) | not) | tonumber]
   | min // infinite) as $fork
 | any($of_a | keys_unsorted[]; tonumber < $fork) as $is_fork_listed

@@ -1,5 +1,5 @@
--- Returns whether this node has made a commit of its own between the parameters `after` (exclusive) and `before`
--- (inclusive). Commits that were replicated from other nodes do not count.
+-- Returns whether this node has made a commit of its own in a period. Commits replicated from other nodes
+-- do not count. The parameters `after` (exclusive) and `before` (inclusive) give the period as Unix times.
 SELECT to_jsonb(count(*) > 0) AS has_own_commits
 FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
   generate_series(greatest(next - 1000000, 3), next) AS id,

@@ -1,13 +1,13 @@
 # Keeps a rollback from promoting a stale instance.
 #
-# Problem: a rollback puts back the original etcd data, which names the primaries from before the recovery. If a replica
-# has been promoted since, Patroni could promote the old primary and discard the newer commits.
-# Rule: if a node's primary may have changed, the rollback stops the node's other instances. They are started again
-# under a hold once the old cluster is running.
-# Reason: a hold cannot be written during the rollback, because the original etcd has no quorum yet.
+# A rollback puts back the original etcd data, which names the primaries from before the recovery. If a replica has been
+# promoted since, Patroni could promote the old primary and discard the newer commits.
+# A hold would prevent that, but cannot be written yet, because the original etcd has no quorum. So if a node's primary
+# may have changed, the rollback stops all of that node's instances except the current primary. Once the old cluster is
+# running, the node is held, and those instances are started again.
 
-# Sets OUTDATED to the instances that a rollback must stop, as lines of SCOPE INSTANCE HOST. For each node whose primary
-# may have changed since the restore, those are all instances except the current primary.
+# Sets OUTDATED to the instances that a rollback must stop, as lines of SCOPE INSTANCE HOST. If a node's primary may
+# have changed since the restore, the list has all of that node's instances except the current primary.
 select_instances_to_stop() {
   local current=''
   OUTDATED=''

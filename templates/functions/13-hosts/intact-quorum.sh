@@ -1,9 +1,9 @@
 # Supports replacing a host in a cluster that has kept its quorum. The scripts that remove and add hosts need a recovery
 # ID in etcd. Normally phase 4 writes that ID, but no phase runs in such a cluster, so these functions write it.
 
-# Exits unless the cluster has quorum, is not split in two, and has no unfinished recovery. Unlike
-# require_restored_cluster, this also accepts a cluster that this bundle has not restored. In that case it sets
-# MUST_PUBLISH_RECOVERY_ID, because the scripts need a recovery ID in etcd.
+# Exits unless the cluster has quorum, is not split in two, and has no unfinished recovery.
+# The cluster need not have been restored by this bundle, as it must be for require_restored_cluster. If it was not,
+# this function sets MUST_PUBLISH_RECOVERY_ID, because the scripts need a recovery ID in etcd.
 require_cluster_with_quorum() {
   local published
   export ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}"
@@ -21,8 +21,8 @@ require_cluster_with_quorum() {
   MUST_PUBLISH_RECOVERY_ID='yes'
 }
 
-# Exits if the cluster may be split in two. The signs are a registered server that is not a voting member of etcd, or a
-# server with a different recovery ID. Either can mean that a recovery with another bundle is unfinished, and this host
+# Exits if the cluster may be split in two. There are two signs: a server is registered but has no vote in etcd, or a
+# server reports a different recovery ID. Either sign can mean that another bundle's recovery is unfinished. This host
 # might then be in the old cluster.
 require_no_split_cluster() {
   local published="$1"

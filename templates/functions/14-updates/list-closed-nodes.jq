@@ -1,5 +1,6 @@
-# Prints the nodes that are closed to clients, separated by commas. Reads the JSON object in etcd that tracks the
-# replacement of the database's hosts, and then the API's description of the database or an update request.
+# Prints the nodes that are closed to clients, separated by commas. There are two inputs:
+#   1   etcd's record of the replacement of the database's hosts
+#   2   the database as the API describes it, or a request to update the database
 include "closing-rule";
 
 input as $record | input | list_closed_nodes($record) | join(",")

@@ -1,9 +1,11 @@
-# Reads a database's verification report, and sets `is_accepted` on the findings that the operator has accepted.
-# $id is the --accept ID for the remaining findings. If the operator has passed that ID (in $given), those findings are
-# accepted too. Otherwise the ID is offered in the field `acceptance_id`. Any change adds the action `accept`, which
-# saves the accepted findings in etcd.
-# When a finding disappears, its acceptance is deleted. In a broken or unverified database the acceptance is kept,
-# because the check behind the finding may just have been skipped.
+# Reads a database's verification report, and sets `is_accepted` on the findings that the operator has
+# accepted.
+# $id is the ID with which the operator can accept all remaining findings. $given lists the IDs passed with
+# --accept. If $given includes $id, the remaining findings are accepted too. Otherwise the report offers $id
+# in its field `acceptance_id`.
+# If the set of accepted findings has changed, adds the action `accept`, which saves that set in etcd.
+# A finding that has disappeared loses its acceptance, unless the database is broken or unverified. In such
+# a database, the check behind the finding may just have been skipped.
 [.accepted_findings[]?] as $before | [.findings[].identity | values] as $current
 | ($id != "" and IN($id; ($given / ",")[])) as $is_given
 | (.blocker != null or any(.findings[].status; IN("broken", "unknown"))) as $is_incomplete

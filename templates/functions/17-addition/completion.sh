@@ -7,9 +7,9 @@
 # Each step starts from the current state of Postgres, so it is safe to repeat. Verification reports whatever is still
 # missing afterwards.
 
-# Gives each new node the replication sets, sequences and settings of the node that it replaces. Then compares the rows
-# of each copied node with the node that it was copied from. Does nothing if the operator has asked with --open-node to
-# open these nodes unchecked.
+# Gives each new node the replication sets, sequences and settings of the node that it replaces. Then compares each
+# copied node's rows with its source node. Does nothing if the operator has passed --open-node, which opens these nodes
+# to clients without checks.
 complete_nodes() {
   local database="$1" nodes="$2"
   local directory="${SHARED_SCRATCH}/databases/${database}"
@@ -42,15 +42,16 @@ complete_node() {
   report_missing_objects "${database}" "${node}"
 }
 
-# Waits until all primaries answer, and the rebuilt node's table copy is in the state `expected`, a regular expression.
+# Waits until all primaries answer, and the initial copy of the rebuilt node's tables has reached a given state. The
+# argument `expected` is a regular expression for that state, such as `ready`.
 wait_for_initial_sync() {
   local database="$1" node="$2" expected="$3"
   wait_for "${DEADLINE_API}" "the primaries of ${database}" 'check Patroni there, then run this script again' \
     "${expected}" probe_initial_sync "${database}" "${node}"
 }
 
-# Prints "ready" if every node's primary answers, and the rebuilt node has finished copying its tables. Also saves each
-# node's replication sets, subscriptions and sequences to metadata-NODE.json.
+# Prints "ready" if every node's primary answers, and the rebuilt node has finished copying its tables. Otherwise prints
+# what is missing. Also saves all nodes' replication metadata to metadata-NODE.json.
 probe_initial_sync() {
   local database="$1" node="$2"
   local metadata_file="${SCRATCH}/metadata-${node}.json"
@@ -66,8 +67,8 @@ read_node_metadata() {
   jq -r "${filter}" "${SCRATCH}/metadata-${node}.json"
 }
 
-# Runs SQL on the primary of the node in the argument `target`. The argument `node` is the node being rebuilt, and is
-# used only to look up that primary. The time limit is long, because refreshing a view or restoring a sequence is slow.
+# Runs SQL on the primary of the node `target`. The argument `node` names the rebuilt node, whose metadata file lists
+# the primaries. The time limit is long, because refreshing a view or restoring a sequence is slow.
 run_sql_on_node() {
   local database="$1" node="$2" target="$3" sql="$4"
   local name instance
@@ -76,8 +77,8 @@ run_sql_on_node() {
   run query_with_timeout "${DEADLINE_TRANSFER}" "${database}" "${instance}" "${name}" "${sql}" </dev/null
 }
 
-# Flags a node as rebuilt in etcd, by adding a placeholder if the node has no saved replication metadata. Otherwise the
-# next backup would save the node's incomplete metadata as its expected state.
+# Marks a node as rebuilt, if etcd has no saved replication metadata for it. The mark is a placeholder entry in that
+# metadata. Without the mark, the next backup would save the node's incomplete metadata as the expected state.
 mark_node_as_rebuilt() {
   local database="$1" node="$2" expected="${3:-ready}"
   local saved_metadata
@@ -88,8 +89,8 @@ mark_node_as_rebuilt() {
 }
 
 # Creates the objects that a rebuilt node lacks, except those that need the operator's decision. The argument `kinds`
-# lists some of: extension, set, table (its membership in a replication set), subscription, view. A failed statement
-# causes only a warning, because verification will report whatever is still missing.
+# selects from: extension, set (a replication set), table (a table's membership in a set), subscription, view. A failed
+# statement causes only a warning, because verification will report whatever is still missing.
 create_missing_objects() {
   local database="$1" node="$2" kinds="$3"
   local batches target sql
@@ -112,10 +113,11 @@ warn_failed_statement() {
   warn "a statement on ${database}:${node} failed: ${error}"
 }
 
-# Copies the tables that are only in user-defined replication sets, because the Control Plane leaves them empty. No
-# change may be lost during the copy. So the rebuilt node first disables its subscriptions to all nodes but its source
-# node. The source node then catches up with those nodes, and the tables are copied from it. Any later change waits in a
-# disabled subscription, and arrives once the subscription is enabled again.
+# Fills the rebuilt node's tables that belong only to user-defined replication sets. The Control Plane leaves those
+# tables empty. These steps ensure that no change is lost during the copy:
+#   1. The rebuilt node disables all subscriptions except the one to its source node.
+#   2. The source node catches up with the other nodes, and the tables are copied from the source node.
+#   3. The subscriptions are enabled again, and deliver the changes that were made meanwhile.
 copy_custom_set_tables() {
   local database="$1" node="$2"
   local order source providers provider sql
@@ -240,10 +242,10 @@ report_uncopied_data() {
   done <<<"${findings}"
 }
 
-# Compares the rows of each copied node with its source node, and repairs any differences. Differences can arise under
-# load, when a third node's first updates arrive during the copy. Spock's conflict resolution may then keep the copied
-# row and discard the update.
-# The repair script corrects a closed node without asking. For an open node, as with --writes-paused, it needs approval.
+# Compares the rows of each copied node with its source node, and repairs any differences. A row can differ if a third
+# node updates it during the copy: Spock's conflict resolution may keep the copied row and discard the update.
+# A closed node is repaired without asking. If the node is already open to clients, as with --writes-paused, the
+# operator must approve the repair.
 repair_rows_of_copied_nodes() {
   local database="$1" copied="$2"
   local node sources option status=0

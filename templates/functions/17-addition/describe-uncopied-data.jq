@@ -1,6 +1,6 @@
-# Prints a line for each kind of data that a copied node did not receive: unreplicated tables and large objects. Reads
-# the replication metadata of all nodes. A line starts with `repair` if the operator has to restore that data, or with
-# `note` if the line is only a warning.
+# Reports the data that Spock does not copy to a new node: unreplicated tables and large objects. The input
+# is the replication metadata of all nodes. Prints one line for each kind of missing data. The line starts
+# with `repair` if the operator has to restore that data, or with `note` if it is only a warning.
 def list: (.[:3] | join(", ")) + if length > 3 then " and \(length - 3) more" else "" end;
 
 .rebuilt as $node | .saved_metadata[$node] as $before | .metadata as $metadata | $metadata[$node] | select(.source)

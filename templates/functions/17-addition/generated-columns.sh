@@ -1,8 +1,8 @@
 # Spock cannot copy a generated column to a new node. For the duration of the copy, the source node's replication sets
 # therefore get column lists that leave the generated columns out.
 
-# Makes Spock leave out generated columns on the given nodes (a JSON array), by setting temporary column lists in their
-# replication sets. Removes those lists from all other nodes. Fails if that cannot be done on every node.
+# Stops the nodes in `sources` (a JSON array) from sending generated columns. For that, it sets temporary column lists
+# in their replication sets. On all other nodes, it removes such lists. Fails if any node cannot be updated.
 set_temporary_column_lists() {
   local database="$1" sources="$2"
   local sql
@@ -11,16 +11,16 @@ set_temporary_column_lists() {
   run_sql_on_primaries "${database}" "${sql}"
 }
 
-# Keeps generated columns out of the copy of a node, and only warns if that fails.
+# Keeps generated columns out of the copy of a node. If that fails, prints a warning and continues.
 omit_generated_columns() {
   local database="$1" sources="$2"
   set_temporary_column_lists "${database}" "${sources}" \
     || warn "could not leave out the generated columns of database ${database}, so copying a node may fail: plan-recovery/log says why"
 }
 
-# Removes the temporary column lists that kept generated columns out of a node's copy. Exits if that fails, because a
-# leftover list would keep new columns from replicating, and verification would not notice. A failure is only a warning
-# if --open-node names the copied nodes.
+# Removes the temporary column lists that kept generated columns out of a node's copy. Exits on failure, because a
+# leftover list would stop new columns from replicating, unnoticed by verification. Only warns if the operator has
+# passed --open-node to open the copied nodes without checks.
 remove_temporary_column_lists() {
   local database="$1" nodes="${2:-}"
   local problem="could not remove the temporary column lists of database ${database}: plan-recovery/log says why"

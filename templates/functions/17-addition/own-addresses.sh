@@ -1,6 +1,6 @@
-# Adds each node's current instances to the connection string with which Spock connects to the node itself. Spock needs
-# that string to subscribe to a new node. The Control Plane never updates it after creating the node. So adding a node
-# would fail if an existing node's primary is a newer instance, or has moved.
+# Updates each node's local DSN to include the node's current instances. The local DSN is the connection string that
+# Spock uses to reach its own node, and Spock needs it to subscribe to a new node. The Control Plane sets the DSN only
+# when it creates the node. So adding a node would fail if another node's primary has since moved, or was added later.
 
 update_spock_local_dsns() {
   local database="$1"

@@ -1,9 +1,8 @@
 # Removes old backups. A backup is removed in either of two cases:
-#   - It is not among the newest `keep` backups, and is also more than `hours` hours old. Both are required, because a
-# few
-#     manual backups could displace the older backups, and a wrong clock could make every backup look old.
+#   - It is more than `hours` hours old, and at least `keep` backups are newer. By count alone, a few manual backups
+#     could displace the older backups. By age alone, a wrong clock could make every backup look old.
 #   - Together with the newer backups, it takes more than `share` percent of the disk.
-# The newest backup and the newest complete backup always stay. Files with other kinds of names are never removed.
+# The newest backup and the newest complete backup always stay. So does any file that is not named like a backup.
 prune_backups() {
   local keep="$1" hours="$2" share="$3"
   local directory="${BACKUP_FILE%/*}/" count=0 used=0

@@ -9,13 +9,13 @@
 #   7   the value of the key plan-recovery/incident, which says how far that recovery has come
 #   8   HOST=STATE for each server, where STATE says whether it has its backup timers: see save_timer_state
 def includes_registered_host: any(.[]; IN($registered / "\n" | .[]));
-# Whether anything that a removed host had is still waiting to be re-added.
+# Whether the re-add script still has work to do for one database, to restore what removed hosts had.
 def has_work: .copied[0] or .closed[0] or .first_backups[0] or (.hosts | keys | includes_registered_host)
   or (.voters and ($servers / " " - .voters | includes_registered_host));
 
 [([.quarantine[].host] - $servers / " " | unique), (.retired, .restore, .holds | keys),
-  # Whether anything of a removed host is left to re-add. A deleted database counts as "maybe", because its
-  # spec is kept in etcd in case the operator wants to restore the database later.
+  # Field 5: whether the re-add script has work left. A deleted database gives "maybe", because the operator
+  # may still want to restore it from the spec that etcd has kept.
   [if any(.removed[]; has_work) or .restore != {} then "yes" elif any(.removed[]; .deleted) then "maybe" else "no" end],
   [.recovery], [.incident], [.["set-up"] | to_entries[] | "\(.key)=\(.value)"]]
 | map(join(" ")) | join(";")

@@ -28,6 +28,7 @@ def node_effects($promotion; $destroyed):
   | if .databases == null then {subject: "databases", kind: ("are-unknown", "may-be-promoted")}
     else .databases.nodes[] | forecast_node($facts; $promotion; $running; $destroyed) end;
 
+# Lists all effects of the restore: on the etcd data, the other servers, the nodes and the client hosts.
 def effects($promotion):
   (.destroyedHosts + (.decisions | keys)) as $destroyed | survivors as $survivors
   | data_effects,

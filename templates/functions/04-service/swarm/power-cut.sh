@@ -1,6 +1,6 @@
-# Exits unless Docker's data directory is writable, and the clock is within the validity of the Swarm certificate. With
-# the argument `force-new-cluster`, an expired certificate may pass, because forcing a new Swarm cluster renews it. The
-# path is read from daemon.json, because "docker info" needs a running Docker, and takes 20 s without a leader.
+# Exits unless Docker's data directory is writable, and the Swarm certificate is valid according to the clock.
+# With the argument `force-new-cluster`, accepts an expired certificate if forcing a new Swarm cluster can renew it.
+# The directory's path comes from daemon.json: "docker info" needs a running Docker, and takes 20 s without a leader.
 require_usable_machine() {
   local purpose="${1:-}"
   local docker_root='' certificate

@@ -7,9 +7,9 @@
 -- Writes: plan_comparison, and temporary tables
 CREATE TEMP TABLE unexplained (name text COLLATE "C", key text COLLATE "C", rows bigint, is_busy boolean);
 CREATE INDEX ON unexplained (name, key);
--- Lists the tables on which the operator must decide. The column `obstacle` says why a table could not be compared.
--- The column `busy` counts the rows that applications keep writing, and `unseen` counts the busy rows that were
--- never seen to differ.
+-- The tables on which the operator must decide, one per row. `obstacle` says why a table could not be
+-- compared. `busy` counts the table's rows that applications keep writing. `unseen` counts those busy rows
+-- in which no difference was ever found.
 CREATE TEMP TABLE questions (name text COLLATE "C" PRIMARY KEY, rows bigint, obstacle text, is_blocking boolean,
   is_expected boolean, answer text, reason text, busy bigint, unseen bigint, lookup text, has_deltas boolean,
   needs_pause boolean, may_be_intended boolean DEFAULT false);
@@ -55,10 +55,11 @@ WHERE NOT EXISTS (TABLE complete_node) AND (
   name IN (SELECT name FROM missed_commits, request WHERE is_new OR accepted->name IS NULL)
   OR has_deltas AND EXISTS (SELECT FROM plan_comparison.evidence WHERE kind = 'doubt'));
 
--- Fills `questions` with the tables on which the operator must decide.
---   is_blocking   missed commits may have written to the table. The whole repair waits for the decision, so that
---                 no commit is applied only in part
---   is_expected   no decision is needed: the rows may differ by design, and Spock has discarded no change to them
+-- Fills `questions` with the tables on which the operator must decide, and sets two flags for each table:
+--   is_blocking   missed commits may have written to the table. The whole repair then waits for the
+--                 decision, because it could otherwise apply only part of a commit
+--   is_expected   the table needs no decision after all. Its rows may differ by design, and Spock has
+--                 discarded no change to them
 CREATE FUNCTION pg_temp.list_questions() RETURNS void LANGUAGE sql AS $$
   WITH doubts AS (SELECT node FROM plan_comparison.evidence WHERE kind = 'doubt'),
     written AS (
@@ -70,8 +71,8 @@ CREATE FUNCTION pg_temp.list_questions() RETURNS void LANGUAGE sql AS $$
       UNION SELECT name FROM unexplained WHERE EXISTS (TABLE doubts)
       UNION SELECT name FROM unexplained JOIN missed_writes USING (name, key)
       WHERE node IN (SELECT node FROM missed_commits) AND (NOT is_busy OR name IN (SELECT name FROM withheld))
-      -- A missed commit can explain a difference even if a later commit has updated the row. The row still has
-      -- parts of earlier writes, such as a sum, or a large value that the update left unchanged.
+      -- Suspect these tables even if a later commit has updated the differing row. The row can still depend
+      -- on a missed write, through a delta-apply sum or a large value that the update left unchanged.
       UNION SELECT name FROM written JOIN tables USING (name) WHERE has_deltas
       UNION SELECT name FROM unexplained JOIN states USING (name, key) WHERE name IN (TABLE written)
       GROUP BY name, key, origin, at HAVING min(hash) <> max(hash))
@@ -99,15 +100,16 @@ CREATE FUNCTION pg_temp.list_questions() RETURNS void LANGUAGE sql AS $$
 
   UPDATE questions SET answer = 'leave it' FROM request WHERE is_accepting $$;
 
--- Lists the tables that a foreign key links to a table on which the operator must still decide. Repairing only one
--- side could violate the foreign key, so the linked tables are compared too. The operator is asked about all of
--- their differences, even accepted or possibly intended ones.
+-- The tables that share a foreign key with an undecided table (one that awaits the operator's decision).
+-- Repairing only one side could violate the foreign key, so these tables are compared too. The operator is
+-- asked about all of their differences, even accepted or possibly intended ones.
 CREATE TEMP VIEW tied AS
 SELECT name FROM tables WHERE root IN (
   SELECT other FROM questions JOIN tables USING (name) JOIN links USING (root)
   WHERE rows > 0 AND answer IS NULL AND NOT is_expected);
 
--- Asks the operator about each differing table that a foreign key links to an undecided table.
+-- Reopens the question for each differing table that shares a foreign key with an undecided table. Repeats
+-- until nothing changes, because each reopened table is now undecided too.
 CREATE FUNCTION pg_temp.ask_about_linked_tables() RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
   LOOP
@@ -139,9 +141,9 @@ CREATE FUNCTION pg_temp.explain_questions() RETURNS void LANGUAGE sql AS $$
   WHERE tables.name = q.name AND obstacle IS NULL;
   UPDATE questions SET lookup = format('SELECT * FROM ONLY %s LIMIT 5;', name) WHERE rows = 0 AND name <> 'the schema' $$;
 
--- Lists the nodes that lack commits, so that the script can suggest a node to rebuild. `rows` counts the rows that
--- the rebuild would lose. If any node has missed commits, only such nodes are listed. A node that has merely
--- discarded transactions is then left out, because it may have the last copy of the missed commits.
+-- The nodes that the script can suggest for a rebuild. `rows` counts the rows that rebuilding a node would
+-- lose. The view lists the nodes that have missed commits. Only if there are none does it list the nodes
+-- that have discarded transactions, because such a node may have the last copy of the missed commits.
 CREATE TEMP VIEW lagging AS
 WITH behind AS (SELECT node FROM plan_comparison.evidence WHERE origin IS NOT NULL),
   versions AS (

@@ -5,9 +5,9 @@ list_instance_directories() {
   done
 }
 
-# Waits for the container of a dropped instance to stop. Removing this host deleted every instance service that the
-# Control Plane knew of here. A container that keeps running therefore has a Swarm service unknown to the Control Plane,
-# and the operator must remove that service.
+# Waits for the container of a dropped instance to stop, or exits. When this host was removed, the Control Plane deleted
+# all Swarm services that it knew for this host's instances. So a container that keeps running belongs to a service that
+# the Control Plane does not know. The operator must remove that service.
 ensure_old_instance_stopped() {
   local instance="$1"
   if ! poll_until "${DEADLINE_STOP}" "instance ${instance} to stop" stopped probe_instance_container "${instance}"; then

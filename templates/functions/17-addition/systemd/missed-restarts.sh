@@ -1,9 +1,11 @@
-# A closed node listens on a temporary port, and gets its usual port back only when Postgres restarts. That restart can
-# be missed in two ways. The Control Plane skips it if Patroni has not read the new port yet. Patroni refuses it unless
-# localhost resolves to ::1. In both cases, every later database update fails to connect to the node.
+# A closed node listens on a temporary port. To get its usual port back, Postgres must restart. That restart can be
+# missed in two ways:
+#   The Control Plane skips the restart if Patroni has not read the new port yet.
+#   Patroni refuses the restart unless localhost resolves to ::1.
+# In both cases, every later database update fails to connect to the node.
 
-# Retries a failed update that was to open new nodes to clients. Before each retry, restarts the instances that are
-# still on their temporary port. An update stops at the first unreachable node, so each node may need its own retry.
+# Retries the update that opens new nodes to clients, if it has failed. Before each retry, restarts the instances still
+# on their temporary port. An update stops at the first unreachable node, so each node may need its own retry.
 restart_nodes_and_retry_update() {
   local database="$1"
   local node_count attempt
