@@ -92,7 +92,7 @@ function compareIdParts(a: string, b: string): number {
   return left.length - right.length || compareText(left, right);
 }
 
-/** For a copy of a bundle that lacks some hosts' scripts, returns a phrase that names those hosts. */
+/** Returns a suffix for a summary line. It names the hosts whose scripts this copy of a bundle lacks, if any. */
 export function describeAbsentHosts(absent: readonly string[]): string {
   return absent.length === 0 ? '' : `, excluding scripts for ${absent.join(', ')}`;
 }

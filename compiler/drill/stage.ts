@@ -57,8 +57,7 @@ export function chooseIncident(
         : victims.includes(host.id)
           ? 'lost'
           : 'alive';
-    // In the `backup` situation, all other servers are lost too, because the operator could otherwise recover from one
-    // of them without a backup.
+    // The `backup` situation must leave a backup as the only way to recover. So every other server is lost too.
     const isLost =
       state === 'lost' ||
       state === 'returning' ||
@@ -86,8 +85,9 @@ export function chooseIncident(
 }
 
 /**
- * Places the two instances of database node n1: one on the recovery host, and one on a lost server. The recovery host
- * gets the instance that may be behind. That is the replica, or the former primary after a partition.
+ * Chooses the hosts for the primary and the replica of database node n1. Normally a lost server has the primary, and
+ * the recovery host has the replica. In a partition, the recovery host has the former primary instead. Either way, the
+ * recovery host's instance may lack commits.
  */
 function placeReplica(
   hosts: Incident['hosts'],
@@ -112,7 +112,7 @@ export function setUpDrill({ files, plan }: DrillBundle, incident: Incident): vo
   const directory = getBundleDirectory(plan);
   installSimulation();
   copyIn('/drill/bundle', files);
-  // Treat a host without a state as `alive`. Otherwise the simulation would put no database node on a client host.
+  // Default each host's state to `alive`. The simulation puts a database node on a client host only if it has a state.
   const hosts = plan.cluster.hosts.map((host) => ({
     ...host,
     state: host.state ?? ('alive' as const),

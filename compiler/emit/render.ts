@@ -71,6 +71,7 @@ export const html = {${precompileAll(pages, html)}};
 `;
 }
 
+/** Returns a function that renders templates in one output format. `known` has the precompiled templates. */
 function createRenderer(dialect: Dialect, known: Built['text']) {
   const { helpers } = dialect;
   const compiled = memoize((template) => {

@@ -24,7 +24,7 @@ const comparisonObject = z.object({
   /** The recommended recovery host, or null if there are problems. */
   host: z.string().nullable(),
   because: z.string().nullable(),
-  /** The recommended host's backup, if it has a higher revision than any etcd member. Otherwise null. */
+  /** A backup on the recommended host that is newer than the data of every etcd member, or null if there is none. */
   snapshot: z.object({ path: z.string(), revision: z.int() }).nullable(),
   ranking: z.array(
     z.object({
@@ -75,7 +75,7 @@ function parseTriageReport({ file, text }: EvidenceFile) {
   const evidence = tryParseJson(text);
   if (evidence === undefined) return { file, problem: 'not valid JSON' };
   const read = evidenceObject.safeParse(evidence);
-  // If the file is not a triage report at all, schema errors would only confuse, so none are listed.
+  // Report schema errors only for triage reports. compare.jq rejects any other file with a clearer message.
   if (read.success || asRecord(evidence).format !== 'evidence/1') return { file, evidence };
   const [issue] = read.error.issues;
   return { file, problem: `${issue?.path.join('.')}: ${issue?.message}` };

@@ -54,8 +54,8 @@ async function askUntilValid(
     const edited = applyEdits(text, modify(text, [...question.path], value, { formattingOptions }));
     return { edited, problem: listAnswerProblems(edited).find(({ what }) => !known.has(what)) };
   };
-  // If backups are copied off the host, pressing Enter must not turn off their encryption. In that case, Enter leaves
-  // the placeholder for the encryption key in place.
+  // Enter normally chooses the default, but the default for `recipients` turns off encryption. So if backups are copied
+  // off the host, Enter skips that question instead, and leaves its placeholder in the inventory.
   const usual = findDefault(question.path);
   const isExposing = question.path.includes('recipients') && tryAnswer(usual).problem !== undefined;
   const fallback = isExposing ? undefined : usual;

@@ -67,6 +67,7 @@ const system = [
   ...listPathsUnder('/var/lib/', 'docker docker/volumes'),
 ].sort();
 
+/** Prefixes each of the space-separated names with `folder`: ('/usr/', 'bin lib') gives /usr/bin and /usr/lib. */
 function listPathsUnder(folder: string, names: string): readonly string[] {
   return names.split(' ').map((name) => `${folder}${name}`);
 }

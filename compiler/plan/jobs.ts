@@ -69,8 +69,8 @@ export function getJobName(role: Role): string {
 }
 
 /**
- * Returns the host for a script path such as `host-1/1-prepare.sh`, and undefined for any other path. bundle.sh applies
- * the same rule.
+ * Returns the host in a script's path: `host-1` for `host-1/1-prepare.sh`. Returns undefined for a path of any other
+ * form. bundle.sh recognizes a host's scripts in the same way.
  */
 export function getScriptHost(path: string): string | undefined {
   return /^([a-z0-9-]+)\/[1-8]-[a-z-]+\.sh$/u.exec(path)?.[1];

@@ -37,8 +37,8 @@ export function reconstructInventory(plan: unknown): string {
 }
 
 /**
- * Parses an inventory that was reconstructed from a plan.json. An unsafe backup destination is not an error here,
- * because selectBackupTargets keeps the scripts from using it.
+ * Parses an inventory that was reconstructed from a plan.json. Unlike parseInventory, this accepts an unsafe backup
+ * destination. That is harmless, because selectBackupTargets keeps such a destination out of the scripts.
  */
 export function parseStoredInventory(
   text: string,
@@ -49,8 +49,8 @@ export function parseStoredInventory(
 }
 
 /**
- * Whether a plan.json was compiled from the inventory in the argument `text`. The answer is the same whether or not it
- * was compiled with `--lost`.
+ * Whether `plan` was compiled from the inventory whose JSON is `text`. A plan that was compiled from that inventory
+ * with `--lost` counts too.
  */
 export function isCompiledFrom(plan: Plan, text: string, file: string): boolean {
   const lost = plan.cluster.hosts.filter(({ state }) => state === 'lost').map(({ id }) => id);

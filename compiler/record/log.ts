@@ -9,8 +9,8 @@ import { eventSchema, extractFactsFromEvent, type LogEvent } from './events.ts';
 const eventLine = /^(\d{4}-\d\d-\d\d) (\d\d:\d\d:\d\d[+-]\d{4}) {2}(\S+@(\S+)): {2}([^\n]*)/gmu;
 
 /**
- * Matches the places in a log where a line break is missing. A power cut can leave half a line or NUL bytes at the end
- * of the log. The next script then appends its first line without a break.
+ * Matches each place where a power cut has cost the log a line break. The cut can leave half a line or NUL bytes at the
+ * end of the log. The next script's first line then follows directly.
  */
 const tornLine = /\0+|(?<=.)(?=\d{4}-\d\d-\d\d \d\d:\d\d:\d\d[+-]\d{4} {2}\S+(?:\.sh|@\S+) {2})/gu;
 
@@ -75,7 +75,7 @@ function readEvents(text: string): readonly Logged[] {
  */
 function splitIntoScriptRuns(events: readonly Logged[]) {
   const runs: [Start, ...Logged[]][] = [];
-  /** The events of recover.sh itself, which belong to no run. */
+  /** The events that belong to no script run. These come from recover.sh itself. */
   const outside: Logged[] = [];
   const open = new Map<string, Logged[]>();
   for (const event of events) {
@@ -89,7 +89,7 @@ function splitIntoScriptRuns(events: readonly Logged[]) {
   return { runs, outside };
 }
 
-/** Splits the recovery's name in a start event, PLAN-N, into the name from plan.json and the incident's number. */
+/** Splits a recovery's name, such as `acme-2`, into the plan's name (`acme`) and the incident's number (2). */
 function parseRecoveryName({ recovery }: Start) {
   const [, plan, incident] = /^(.+)-(\d+)$/u.exec(recovery) ?? [];
   return plan === undefined ? null : { plan, incident: Number(incident) };

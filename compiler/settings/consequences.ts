@@ -23,7 +23,7 @@ const always =
   (consequence: Consequence): Describe =>
   () =>
     consequence;
-/** Describes a setting that must agree with the real cluster, because the scripts check it. */
+/** Describes a setting that the scripts compare with the real cluster. `what` says which value it must have. */
 const describeAsMustMatchCluster = (what: string) =>
   always(note(`It must be ${what}, or the scripts refuse to run.`));
 const noEffect = always(note('No script depends on this setting.'));

@@ -30,16 +30,16 @@ step() {
   shift
   print_review_section_title # the previous step may have run a script that printed another title
   record_event step title="${title}"
-  # Hide a leading step number such as 2.3, which could be confused with a script's number on screen. The log keeps the
-  # number, because `plan explain` and `plan record` need it.
+  # Hide a leading step number such as 2.3, because the operator could mistake it for the number in a script's name. The
+  # log keeps the step number, because `plan explain` and `plan record` need it.
   if [[ "${title}" =~ ^([1-8]\.[1-4][a-f]?,?\ )+ ]]; then title="${title#"${BASH_REMATCH[0]}"}"; fi
   if is_dry_run; then
     print_dry_run_detail "  ${title}"
     for line in "${plan[@]}"; do print_dry_run_detail "    ${line}"; done
     if ((${#plan[@]} == 0)); then show_planned_changes "$*"; fi
   else
-    # Under recover.sh, cut the title off at the word "If". The rest describes an action that may not be needed, and
-    # the step prints its own message if it takes that action.
+    # A title may end in a sentence such as "If a promotion is unfinished, ...". Under recover.sh, hide that sentence.
+    # Its action may not be needed, and the step prints its own message if it is.
     if is_run_by_recover_sh; then line="${title%%If *}"; else line="${title}"; fi
     if [[ -n "${line}" ]]; then print_line "${line%. }"; fi
     for line in "${plan[@]}"; do info "  ${line}"; done

@@ -43,6 +43,7 @@ function rejectClientAsRecoveryHost(host: DraftHost, path: Path, report: Reporte
   });
 }
 
+/** Checks that the recovery host is not declared down. It may be `replaced`, but only if no server is alive. */
 function checkRecoveryHostState(
   draft: Draft,
   host: DraftHost,

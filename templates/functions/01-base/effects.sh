@@ -2,9 +2,9 @@
 # effects that a dry run finds. With --apply, the script works them out again, and stops if one is new.
 
 # Declares one effect of this script, such as the removal of a host. A dry run adds the effect to the confirmation
-# prompt of recover.sh. With --apply, exits if the confirmed prompt lacked this effect. The arguments are:
+# prompt of recover.sh. With --apply, exits if the operator was asked but was not shown this effect. The arguments are:
 # - subject: what is affected (a host, a database or DATABASE:NODE)
-# - effect: KIND or KIND:VALUE:VALUE. Descriptions are not compared, so include every value that the description shows
+# - effect: KIND or KIND:VALUE:VALUE. Include every value from the description: only subject and effect are compared
 # - description: the text that the operator sees
 announce_planned_effect() {
   local subject="$1" effect="$2" description="$3"
@@ -36,8 +36,8 @@ announce_planned_effects() {
   done <<<"${effects}"
 }
 
-# Succeeds if the operator has confirmed this script's own effects in recover.sh. Fails in phases 2 to 4, which are
-# confirmed together with phase 1. Also fails in a child script, which is confirmed with its parent.
+# Succeeds if recover.sh has shown a confirmation prompt for this very script, and the operator has agreed. Phases 2 to
+# 4 have no prompt of their own, because phase 1's prompt covers them. Likewise, a parent's prompt covers its child.
 has_operator_confirmed_script() {
   can_prompt_operator && ! is_step_of_another_script && has_match -xF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
 }

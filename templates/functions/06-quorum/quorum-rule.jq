@@ -3,6 +3,7 @@
 # The input lists every server as {id, state, voters}. `state` is a result of probe_server, or `startable` for a
 # stopped member with intact data. `voters` is the list of voting members that the server reports, or null.
 
+# Returns how many members of the input list make a majority.
 def quorum_size: length / 2 | floor + 1;
 # Returns the IDs of the servers that are in any of the given states.
 def ids_in(states): map(select(.state | IN(states)).id);
@@ -13,8 +14,8 @@ def reported_voter_lists: [.[].voters | values] as $lists | if $lists == [] then
 # Returns the voting members that are not in the inventory.
 def list_unknown_voters: (reported_voter_lists | add | unique) - map(.id) - ["(unstarted)"];
 
-# Counts the voting members that can run. Servers may report different member lists, and quorum is lost only
-# if no list has a majority. So this uses the list that is closest to a majority.
+# Counts the voting members that can run. If the servers report different member lists, this uses the list
+# with the best chance of a majority. A majority in any one list means that quorum is not lost.
 def count_voters:
   ids_in("running", "startable") as $can_run
   | reported_voter_lists
@@ -22,9 +23,9 @@ def count_voters:
     | .missing = .required - (.available | length))
   | min_by(.missing);
 
-# Decides whether quorum is lost. `hosts` lists the servers that cause the verdict. The verdict `lost`
-# requires:
-# - No server has a leader, or may have one.
+# Decides whether quorum is lost. Returns the `verdict`, and in `hosts` the servers that it is based on.
+# The verdict is `lost` only if all of these are true:
+# - No server reports a leader, and no server's state is `unknown`.
 # - Every voting member is in the inventory.
 # - Too few members can run to elect a leader.
 def assess_quorum:

@@ -41,7 +41,7 @@ list_backups() {
   if [[ -z "${files}" ]]; then return 0; fi
   while IFS= read -r file; do
     if [[ "${file}" == *.db ]]; then
-      # etcdutl reads the whole file, which takes too long for a list of large snapshots.
+      # Give up after 5 s, so that a large snapshot cannot delay the list. etcdutl has to read the whole file.
       revision=$(with_timeout 5 etcdutl snapshot status -w json -- "${file}" | jq -r .revision) || revision=''
       created=$(get_modification_time "${file}") || created=''
     else
@@ -168,8 +168,8 @@ open_archive() {
   fi
   rm -- "${archive_head}"
 
-  # Verify the snapshot. With --apply or --skip-snapshot, a large snapshot is skipped to save time. With --apply,
-  # extract_snapshot still verifies it before anything is stopped.
+  # Verify the snapshot. To save time, --apply and --skip-snapshot skip this check for a large snapshot. That is safe
+  # with --apply, because extract_snapshot verifies the snapshot later, before anything is stopped.
   size=$(jq '.size // 0' "${manifest}")
   if [[ -z "${OPTIONS[--apply]:-}${OPTIONS['--skip-snapshot']:-}" ]] || ((size < 16 * 1024 * 1024)); then
     verify_archived_snapshot "${file}" "${directory}"
@@ -190,9 +190,8 @@ verify_archived_snapshot() {
   require_snapshot_checksum "${file}" "${directory}" "${checksum}"
 }
 
-# After an extraction has failed, finds out whether the archive is damaged. The cause may instead be a full disk, so
-# this function reads the archive again without writing anything. Exits if the second read fails too. Otherwise returns
-# the status of the first failure.
+# Exits if an extraction has just failed because the archive is damaged. To rule out a full disk, this reads the archive
+# again without writing anything. If the archive is intact, returns the exit status of the failed extraction.
 reject_if_truncated() {
   local status="$?" file="$1" directory="$2"
   if ! is_backup_decodable "${file}" "${directory}" \

@@ -12,8 +12,8 @@ WITH own AS (SELECT * FROM pg_database WHERE datname = current_database()),
         'ROLE ' || nullif(setrole, 0)::regrole || ' IN ', datname, name, literals) END AS sql
     FROM pg_db_role_setting LEFT JOIN own ON own.oid = setdatabase,
       pg_options_to_table(setconfig) AS option (name, value),
-      -- A list setting such as search_path is stored with quoted elements, and needs one literal per element in
-      -- SET.
+      -- Split a list setting such as search_path into its elements, because SET needs one literal for each.
+      -- Postgres stores the list as a single string, in which elements may be quoted.
       coalesce((SELECT string_agg(quote_literal(coalesce(replace(part[1], '""', '"'), lower(part[2]))), ', ')
         FROM regexp_matches(value, '"((?:[^"]|"")*)"|([^,\s]+)', 'g') AS part
         WHERE name ~ '^(search_path|temp_tablespaces|.*_preload_libraries)$'), quote_literal(value)) AS literals

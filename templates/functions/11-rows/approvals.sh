@@ -1,7 +1,7 @@
-# The operator approves a repair by passing its ID to --approve. That command stays in shell histories and automated
-# jobs, and must not approve a similar difference later. So an ID is a hash of what the operator was shown, and can be
-# applied only once. etcd keeps each database's applied IDs. If a new repair would get one of those IDs, its ID is
-# hashed again, so that the old command approves nothing.
+# Makes each approval of a repair work only once. The operator approves a repair with --approve ID. That command stays
+# in shell histories and automated jobs, and must not approve a similar repair later. So the ID is a hash of what the
+# operator was shown, and etcd lists the IDs that each database has used. If a new repair's ID is on that list, the ID
+# is hashed again to get an unused one.
 
 # Prints the --approve IDs that have already been applied to a database, as a JSON array. Fails if etcd does not answer.
 get_used_approval_ids() {
@@ -22,9 +22,9 @@ record_approval_ids_as_applied() {
   run etcdctl_timed put "plan-recovery/approvals/${database}" <<<"${updated}"
 }
 
-# Prints the ID that the operator must pass to --approve to accept a difference between nodes, or fails. The ID is a
-# hash of the argument `description`. make_approval_id in offer-choices.sql does the same for row repairs, whose
-# descriptions never leave Postgres.
+# Prints an unused --approve ID, with which the operator can accept the difference between nodes in `description`.
+# Row repairs get their IDs from make_approval_id in offer-choices.sql instead, because their descriptions must stay
+# inside Postgres.
 get_approval_id() {
   local database="$1" description="$2"
   local used hash

@@ -1,10 +1,10 @@
--- Makes each subscription that is not streaming resume after the last commit that this node has applied. It
--- does so by advancing the subscription's replication origin. Returns the providers whose origin could not be
--- advanced.
--- This is needed because WAL replay does not advance a subscription's own origin: Spock 5 records an applied
--- commit under the provider's node id instead. The LSN under that id cannot be used either. Postgres keeps only
--- the highest LSN, which may predate the provider's replacement or promotion. So the LSN is read from the last
--- commit record in the local WAL.
+-- Keeps this node from applying replicated commits twice. For each subscription that is not streaming,
+-- advances its replication origin to the last commit that this node has applied. Returns the providers
+-- whose origin could not be advanced.
+-- Why the origin lags: Spock 5 logs an applied commit under the provider's node id, not under the
+-- subscription's origin. So WAL replay advances only the LSN of that node id.
+-- Why that LSN is not used: Postgres keeps only the highest value, which may be from before the provider
+-- was replaced or promoted. The right LSN is read from the last commit record in the local WAL instead.
 -- Writes: pg_replication_origin_advance, and temporary objects
 CREATE TEMP TABLE stale AS
 SELECT node_name, node_id, sub_id, roident, roname, o.xmin AS created_by, NULL::pg_lsn AS target
@@ -13,21 +13,21 @@ JOIN pg_replication_origin AS o ON roname = sub_slot_name
 JOIN pg_replication_origin_status ON local_id = node_id
 WHERE remote_lsn > coalesce(pg_replication_origin_progress(roname, false), '0/0');
 
--- Removes a subscription from the table `stale` if it needs no correction: it is already streaming, or has
--- reached its target LSN.
+-- The table `stale` lists the subscriptions whose origin lags. This function removes those that are now
+-- streaming, or have reached their target LSN.
 CREATE FUNCTION pg_temp.forget_streaming() RETURNS void LANGUAGE sql AS $$
   SELECT pg_stat_clear_snapshot();
   DELETE FROM stale WHERE target <= coalesce(pg_replication_origin_progress(roname, false), '0/0') OR EXISTS (
     SELECT FROM pg_stat_activity
     WHERE backend_type = format('spock apply %s:%s', datid, sub_id) AND wait_event_type = 'Extension') $$;
 
--- For each subscription, finds the LSN of the last commit that it has applied, reading the newest WAL segment
--- first. A subscription that has been created or repositioned since that commit is left unchanged.
+-- Sets each subscription's target to the LSN of its last applied commit, searching the WAL from the newest
+-- segment. If a subscription was created or its origin was set after that commit, the origin is left alone.
 DO $$ DECLARE segment segments; deadline timestamptz := clock_timestamp() + interval '10 s';
 BEGIN
   PERFORM pg_temp.forget_streaming();
-  -- Leave all origins alone if any subscription receives forwarded commits. Such a commit has an LSN of the
-  -- forwarding node, which is no valid position in the original node's WAL.
+  -- Leave all origins alone if any provider forwards commits from a third node to this one.
+  -- Such a commit carries an LSN from the provider's WAL, which is a wrong position for the third node.
   IF EXISTS (SELECT FROM spock.subscription WHERE sub_forward_origins <> '{}') THEN RETURN; END IF;
   FOR segment IN SELECT * FROM segments ORDER BY first DESC LOOP
     EXIT WHEN clock_timestamp() > deadline OR NOT EXISTS (SELECT FROM stale WHERE target IS NULL);

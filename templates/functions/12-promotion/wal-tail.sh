@@ -14,8 +14,8 @@ probe_diverged_commits() {
   read -r is_diverged timeline position history <<<"${fields}"
   if [[ "${is_diverged}" == 'true' ]]; then echo possible && return; fi
 
-  # Look for a promotion that the new primary knows nothing about. Every promotion writes a timeline history file. So
-  # look for a file with a later timeline than the new primary's, or with the same timeline but other contents.
+  # Check whether this instance has seen a promotion that the new primary has not. Every promotion writes a timeline
+  # history file. Such a file has a later timeline than the new primary's, or the same timeline but other contents.
   for file in "${wal}"/*.history; do
     if [[ ! -e "${file}" ]]; then continue; fi
     checksum=$(sha256sum <"${file}") file="${file##*/}"
@@ -25,15 +25,15 @@ probe_diverged_commits() {
       echo possible && return
     fi
   done
-  # If the node's primary survived, no WAL position was saved with the quarantine. This instance was then a replica, and
-  # the loop above shows that it was never promoted. So it cannot have commits of its own.
+  # A null position means that the node's primary survived, so this instance was a replica. The loop above has shown
+  # that it was never promoted, so it cannot have commits of its own.
   if [[ "${position}" == 'null' ]]; then echo none; else probe_wal_after_promotion_lsn "${instance}" "${directory}"; fi
 }
 
 # Looks for commits in a stopped instance's WAL, after the LSN at which another instance was promoted.
-# pg_waldump exits with an error both at the normal end of the WAL and when it cannot read the WAL at all. So a first
-# run reads a record before that LSN, to prove that the WAL is readable. The segment files are named explicitly.
-# Otherwise pg_waldump takes the segment size from an arbitrary file, and fails if that file is only preallocated.
+# First reads one record before that LSN, to prove that the WAL is readable. pg_waldump's exit status cannot show this,
+# because it also fails at the normal end of the WAL. Passes pg_waldump the names of the segment files. Without them,
+# it takes the segment size from an arbitrary file, and fails if that file is only preallocated.
 probe_wal_after_promotion_lsn() {
   local instance="$1" directory="$2"
   local wal="${directory}/pgdata/pg_wal" timeline position start earlier before first last records stop='' status=0
@@ -91,8 +91,8 @@ get_waldump_stop_lsn() {
   fi
 }
 
-# Succeeds if pg_waldump stopped at or after the latest checkpoint in pg_control. Postgres treats the first invalid
-# record after that checkpoint as the end of the WAL. An invalid record before it means that the WAL is damaged.
+# Succeeds if pg_waldump stopped at the real end of the WAL, and not at damage. pg_waldump stops at the first invalid
+# record. As in Postgres, that record counts as the end only if it is at or after the latest checkpoint in pg_control.
 is_end_of_wal() {
   local directory="$1" stop="$2"
   local checkpoint checkpoint_offset=32
@@ -101,9 +101,11 @@ is_end_of_wal() {
   [[ -n "${stop}" && "${checkpoint}" =~ ^\ *[0-9]+$ ]] && ((stop >= checkpoint))
 }
 
-# Classifies the commits in pg_waldump's output. Prints `none` if there are no commits, `own` if any originated on this
-# instance, and `replicated` if all came from other Spock nodes. A database with one node gets `possible` instead of
-# `replicated`, because it has no other Spock node that could still have those commits.
+# Prints where the commits in pg_waldump's output came from:
+#   none         there are no commits
+#   own          at least one originated on this instance
+#   replicated   all came from other Spock nodes
+#   possible     all came from other nodes, but the database now has only one node, so this may be their last copy
 classify_commits_by_origin() {
   local instance="$1" records="$2"
   local database description commits own
@@ -124,8 +126,8 @@ format_lsn() {
   printf '%X/%X\n' "$((position >> 32))" "$((position & 0xFFFFFFFF))"
 }
 
-# Prints the name of the WAL segment that contains a position, assuming segments of 16 MB. With another segment size
-# pg_waldump does not find the position, and the instance is treated as possibly having unique commits.
+# Prints the name of the WAL segment that contains a position. Assumes segments of 16 MB. With another size, the name is
+# wrong and pg_waldump fails. That is safe, because the scripts then assume that the instance has commits of its own.
 format_segment_name() {
   local timeline="$1" position="$2"
   printf '%08X%08X%08X\n' "${timeline}" "$((position >> 32))" "$((position >> 24 & 0xFF))"

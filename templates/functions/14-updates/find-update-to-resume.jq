@@ -1,7 +1,6 @@
-# Prints the task id of a database update that an earlier run has already sent, so that it is not sent twice.
-# Reads the database's current spec and the new request. $update is the last update that these scripts sent.
-# That update is resumed if:
-#   - it is of the same $kind, and its task has not failed
+# Keeps a rerun from sending the same database update twice. Reads the database's current spec and the new
+# request. $update is the last update that these scripts sent. Prints its task id if both of these are true:
+#   - $update has the kind $kind, and its task is running or completed
 #   - the current spec already puts every node and service on the same hosts as the new request
 include "placement";
 

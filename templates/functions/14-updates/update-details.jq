@@ -9,8 +9,9 @@ def describe_update($request; $query):
       | (.nodes[] | "\(.name) on \(.host_ids | join(" and "))" + if has_closing_rule then " (closed)" else "" end),
         (.services[]? | "service \(.service_id) on \(.host_ids | join(" and "))")] | join(", "))];
 
-# Returns a line for the dry run, which says that the misnamed replication slots of $nodes will be renamed or
-# dropped. Returns no line if the database's name causes no misnamed slots. See fix_misnamed_replication_slots.
+# Returns a dry run's line about correcting the replication slots of $nodes. The Control Plane misnames
+# them if Spock shortens or alters the database's name in slot names. Otherwise returns no line.
+# fix_misnamed_replication_slots makes the correction.
 def describe_slot_correction($nodes):
   [select($nodes != [] and (.request.spec.database_name | is_respelled_by_spock))
     | "! Renames or drops the replication slots of \($nodes | join(", ")) that the Control Plane has misnamed"];

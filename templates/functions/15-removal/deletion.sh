@@ -124,9 +124,9 @@ delete_database_through_api() {
   fi
 }
 
-# Edits the Control Plane's list of a database's resources in etcd, so that deleting the database does not wait for lost
-# hosts. Keeps only the resources that can still be deleted: the network, the backup schedules, Patroni's keys in etcd,
-# and the monitors on hosts that are up. None of these is a directory, so no data is deleted.
+# Keeps the deletion of a database from waiting for lost hosts. The Control Plane deletes each resource that etcd lists
+# for the database. So this cuts that list down to the network, the backup schedules, Patroni's keys in etcd, and the
+# monitors on hosts that are up. None of these is a directory, so no data is deleted.
 drop_lost_resources_from_etcd() {
   local database="$1"
   local healthy stored
@@ -139,12 +139,12 @@ drop_lost_resources_from_etcd() {
 }
 
 # Saves what is needed to restore a database from its backups. The record stays in etcd, under
-# plan-recovery/restore/DATABASE, until the database is back. The restore later adds the last two of these fields:
+# plan-recovery/restore/DATABASE, until the database is back. Its fields are:
 #   request        the complete old spec
 #   source_node    the node to restore: the one with the latest backup that the Control Plane knows of
-#   attempt        the id of the new backup repository in the last restore request. A rerun uses this id to recognize
-#                  the database that the restore request has created
-#   revised        the old spec, but with the versions and the repositories of that restore request
+# Each attempt to restore the database later sets two more fields:
+#   attempt        the id of the attempt's new backup repository. By this id, a rerun recognizes the restored database
+#   revised        the old spec, with the versions and the repositories that the attempt uses
 save_database_restore_request() {
   local database="$1"
   local request tasks restore

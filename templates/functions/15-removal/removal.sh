@@ -29,7 +29,7 @@ require_hosts_down() {
   done
 }
 
-# Prints the host's name if none of its Control Plane and etcd ports is open.
+# Prints the host's name if all of its Control Plane and etcd ports are closed.
 print_host_if_ports_closed() {
   local host="$1"
   probe_lost_host "${host}" | sed -n "s/^closed\$/${host}/p"
@@ -96,10 +96,10 @@ select_lost_hosts() {
     <<<"${HOST_RECORDS}" | sort -V | paste -sd ,
 }
 
-# Exits unless each database can drop its lost instances, its surviving nodes can be compared, and the operator has
-# named any database that would be deleted.
-# Finds the databases that have instances or services on the lost hosts, and validates all of their updates before the
-# first one is sent. Sets REMOVALS to the databases with a surviving node, and DELETIONS to those without.
+# Exits unless the lost hosts can be removed safely from every database. Plans all removals before any is made.
+# Sets REMOVALS to the affected databases that keep a node. Each must have a valid update, and it must be possible to
+# check its surviving nodes for missed commits.
+# Sets DELETIONS to the databases with no node left. Each must be named in --delete-database or --restore-database.
 plan_lost_host_removals() {
   local lost_hosts="$1"
   local database directory hosts lost
@@ -111,8 +111,8 @@ plan_lost_host_removals() {
       [(.spec | .nodes, .services | .[]?.host_ids[]), (.instances, .service_instances | .[]?.host_id)]
       | map(select(IN($lost / "," | .[]))) | unique[]' "${directory}/database.json" | sort -V | paste -sd ,)
     if [[ -z "${hosts}" ]] && has_node_on_other_hosts "${database}" "${HOST}"; then continue; fi
-    # If this host is a new machine, etcd still lists its old instances, although their data is gone. Those instances
-    # would make the update fail, so this host has to leave the database too.
+    # Remove the host that runs this script from the database too, if it is a new machine. etcd still lists the old
+    # machine's instances, but their data is gone, so they would make the update fail.
     lost=$(list_instances_without_data "${database}") || die_database_unreadable "${database}"
     if [[ -n "${lost}" ]]; then
       require_all_instances_lost "${database}" "${lost}"
@@ -177,9 +177,9 @@ get_removed_hosts() {
   read_removal_plan "${database}" '.hosts | join(",")'
 }
 
-# Exits if a node that is about to be dropped could not be copied again from a surviving node. Dropping a node is
-# irreversible, so this must be checked first. No copy is needed if all the hosts are being retired (--retire) and no
-# node is being rebuilt (--rebuild), so the check is then skipped.
+# Exits if a node that is about to be dropped could not be copied back later from a surviving node. This is checked
+# first, because dropping a node is irreversible. The check applies only if a copy will be needed: for a host that is
+# replaced rather than retired, or for a node in --rebuild.
 require_nodes_can_be_rebuilt() {
   local database="$1" hosts="$2"
   local directory="${SHARED_SCRATCH}/databases/${database}"
@@ -194,8 +194,8 @@ require_nodes_can_be_rebuilt() {
     "Nothing has been removed.${replaced:+ If no machine will replace the lost host, add --retire ${replaced}}"
 }
 
-# Succeeds if a database with replicas needs a promotion before the lost hosts can be removed. That is so if a surviving
-# node has no primary on any surviving host.
+# Succeeds if a replica must be promoted before the lost hosts can leave a database. That is the case while a surviving
+# node lacks a primary on the surviving hosts.
 is_awaiting_promotion() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"
@@ -205,8 +205,8 @@ is_awaiting_promotion() {
   [[ "${state}" != 'ready' ]]
 }
 
-# Waits until every surviving node has a primary, because the database update would fail otherwise. Waits only for an
-# available or degraded database whose task is not being cancelled. Any other database may never get its primaries.
+# Waits until every surviving node has a primary, because the database update would fail otherwise. Skips the wait if
+# the primaries may never come: the database is neither available nor degraded, or its task is being cancelled.
 wait_for_primaries() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"
@@ -224,7 +224,7 @@ wait_for_primaries() {
   fi
 }
 
-# Exits unless the database updates triggered by the host's removal can succeed.
+# Exits unless the Control Plane can update every database when it removes the host.
 # Since Control Plane 1.0, removing a host updates every database that is available, degraded or failed. The removal
 # would therefore hang if any of those databases had a host that is down.
 require_host_removal_can_finish() {
@@ -241,8 +241,8 @@ require_host_removal_can_finish() {
   done
 }
 
-# Lists the nodes and services of each host that is about to leave a database, so that they can be added again later.
-# Writes the list to record.json, the local copy of the etcd key plan-recovery/removed/DATABASE.
+# Records which nodes and services each departing host has in a database, so that they can be added again later.
+# Writes to record.json, the local copy of the etcd key plan-recovery/removed/DATABASE.
 save_placement_of_removed_hosts() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"
@@ -364,8 +364,8 @@ delete_instance_etcd_users() {
   done
 }
 
-# Deletes etcd's record of each database's last update, if that update was a host removal and has completed. An
-# interrupted script leaves such a record behind, and it would make a later removal look completed too.
+# Deletes leftover etcd records of completed host removals. An interrupted script leaves such a record as a database's
+# last update. A later removal would mistake the record for its own, and conclude that it has completed.
 clear_finished_removal_updates() {
   local database update
   for database in "${DATABASES[@]}"; do
@@ -403,16 +403,17 @@ remove_host_from_cluster() {
   remove_etcd_member "${host}"
 }
 
-# Exits with 75 (try again) after a check has failed in a subshell, unless that failure was an unexpected error.
+# Exits with 75 (try again) in place of a failed check's own exit status. If the check has crashed instead of calling
+# `die`, reports an unexpected error.
 exit_with_retry_status() {
   local status="$1"
   is_die_exit_status "${status}" || fail_with "${status}" || abort
   exit 75
 }
 
-# Records which voting members of etcd remain after a host is removed. Control Plane 1.0 then rewrites every
-# patroni.yaml with only those members, and does not add a server that joins later. The saved list tells a later script
-# which databases need another update to add that server.
+# Records, for each database, which etcd members its patroni.yaml will list after the host's removal. Control Plane 1.0
+# rewrites that file with only the remaining members, and does not add a server that joins later. A later script reads
+# the record to find the databases that need an update to add that server.
 record_remaining_voters() {
   local host="$1"
   local updates_databases voters database

@@ -12,8 +12,8 @@ add_hosts_back_to_database() {
     apply_action "${database}" "${action}"
     known=$(jq -nc 'input | .last_transition = input.actions[0].transition' \
       "${SCRATCH}"/{observation,addition-plan}.json)
-    # Reload the spec only if this action has updated the database. Each update first checks that nobody else has edited
-    # the spec since it was loaded. A needless reload would hide such an edit.
+    # Reload the spec only if this action has changed it. Each update compares the loaded spec with the current one, to
+    # detect edits by someone else. A needless reload would hide such an edit.
     is_update=$(read_current_action 'has("request")')
     if [[ "${is_update}" == 'true' ]]; then load_database "${database}"; fi
     write_addition_facts "${database}" "${known}"
@@ -65,8 +65,8 @@ read_current_action() {
   jq -rc ".actions[0] | ${filter}" "${SCRATCH}/addition-plan.json"
 }
 
-# Saves the progress of adding hosts back to a database in etcd. The value comes from a field of the current planned
-# action. The argument `field` is `record_before` before the database update is sent, and `record` afterwards.
+# Records in etcd how far the re-adding of a database's hosts has come. The current planned action has two records
+# ready, and `field` picks one: `record_before` for before the database update is sent, or `record` for afterwards.
 save_addition_progress() {
   local database="$1" field="$2"
   # shellcheck disable=SC2016  # jq variables
@@ -205,7 +205,8 @@ require_verified_nodes() {
 as it is, add ${option}"
 }
 
-# Saves the new nodes' metadata in etcd as their expected state. With --open-node, records them as unchecked instead.
+# Saves the new nodes' replication metadata in etcd, as the reference for later checks. If --open-node has skipped the
+# nodes' verification, records them as unchecked instead.
 record_new_nodes_as_complete() {
   local database="$1"
   local nodes
@@ -240,8 +241,8 @@ open_nodes_to_clients() {
   clear_closed_node_records "${database}"
 }
 
-# If the update that opens the nodes has failed, tells the operator how to restart their instances. A closed node needs
-# a restart to get its own port back, and a firewall may have kept this host from requesting that restart.
+# Tells the operator how to restart the new nodes' instances, if opening them to clients has failed. A closed node
+# usually has a random port, and needs a restart to get its own back. A firewall may have blocked the restart request.
 advise_restart_of_new_instances() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"

@@ -1,11 +1,11 @@
--- Restores a sequence on a rebuilt node, so that it does not repeat a key of the lost node. The sequence gets its
--- definition and position from the last backup. The lost node kept generating keys after that backup, so the sequence
--- is then advanced to the last such key in the table's column.
--- The lost node's keys form a series: the saved position plus multiples of the increment. Normally the sequence is set
--- to the last key of that series in the table. There are two exceptions:
--- - Another node's sequence is further ahead in the same series, so some of the keys are that node's. The lost node's
---   keys are then assumed to end at the widest unused stretch before the other node's position.
--- - The sequence was unused at the backup. It is then advanced only to a key with at least 1000 unused keys after it.
+-- Restores a sequence on a rebuilt node, so that it does not repeat a key that the lost node generated.
+-- First resets the sequence to its definition and position in the last backup. The lost node's later keys
+-- form a series: that position plus multiples of the increment. So the sequence is then advanced to the
+-- last key of that series in the table. There are two exceptions:
+-- - Another node's sequence is further ahead in the same series, so some of the keys are that node's. The
+--   lost node's keys are then assumed to end at the widest gap before the other node's position.
+-- - The sequence was unused at the backup. It is then advanced to a key only if at least 1000 unused keys
+--   follow that key.
 -- Writes: ALTER SEQUENCE and setval, on this node only
 SET plan.sequence = :'sequence';
 DO $$ DECLARE s record; boundary numeric; last_step numeric; width numeric;

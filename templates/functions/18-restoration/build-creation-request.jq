@@ -1,8 +1,8 @@
-# Turns a database's old spec into an API request that restores only the node $node. The request uses the node's first
-# backup repository, and one host from the list $healthy. The other nodes and the services are added later. The user's
-# scripts are left out, because they have already run on this data.
-# If $is_closing is true, the node is created closed to clients. Otherwise clients could lose writes, because a restore
-# that fails at a late step starts over.
+# Turns a database's old spec into an API request that restores only the node $node. The request uses the
+# node's first backup repository, and one host from the list $healthy. The other nodes and the services are
+# added later. The SQL scripts in the spec are left out, because they have already run on this data.
+# If $is_closing is true, the restored node rejects clients. A restore that fails late has to start over,
+# and would discard whatever clients had written by then.
 include "closing";
 include "new-repositories";
 

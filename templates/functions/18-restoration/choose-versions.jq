@@ -1,7 +1,9 @@
-# Chooses the Postgres version with which to restore a database. A host accepts only the exact versions that it lists,
-# and a new machine may have a later minor version than the database had. Reads the stored restore request and the API's
-# list of hosts. Prints the request with the chosen version, or {problem} if no version fits. A version fits if all of
-# the database's hosts have it, and it is the original version or a later minor version. The lowest is chosen.
+# Chooses the Postgres version with which to restore a database. A host accepts only the exact versions that
+# it lists, and a new machine may list only later minor versions. So this takes the lowest version that all
+# of the database's hosts list, from the original version up, within the same major version.
+# Reads the stored restore request and the API's list of hosts. Prints the request with the chosen version,
+# or {problem} if there is no such version.
+
 # Splits a version such as "17.6" into its numbers.
 def parts: split(".") | map(tonumber? // 0);
 

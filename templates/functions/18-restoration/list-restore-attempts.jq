@@ -1,7 +1,7 @@
-# Prints variants of a database's old spec with different backup repositories. The restore of $node tries each in turn.
-# The Control Plane cannot create a node while any of its repositories is unavailable. So the first variant leaves out
-# the repositories that are known to be unreachable. Each further variant keeps only one repository. Each line of
-# $unreachable starts with the number of a repository.
+# Prints the specs to try, one after another, when restoring the node $node. Each is the database's old spec
+# with some of its backup repositories, because one unavailable repository would make the restore fail.
+# The first spec leaves out the repositories in $unreachable. Each further spec keeps only one repository.
+# $unreachable has one line for each repository, which starts with the repository's number.
 def without($lost):
   (.spec | ., .nodes[] | .backup_config.repositories | arrays) |= (
     map(select(IN(del(.id); $lost[] | del(.id)) | not)) as $kept | if $kept == [] then . else $kept end);

@@ -30,7 +30,8 @@ list_failure_impact() {
   done
 }
 
-# Reads the JSON for etcd, the Swarm or a database, and adds how many more host failures it can survive.
+# Completes a row of the fault tolerance table, by adding the fewest host failures that would stop writes or lose data.
+# Reads the row as JSON. It describes etcd, the Swarm or a database.
 assess_tolerable_failures() {
   local down="$1" voters="$2"
   jq_assess_losses -c --argjson down "${down}" --argjson voters "${voters}"
@@ -115,7 +116,8 @@ get_backup_age() {
   instance=$(jq -r --arg host "${HOST}" --arg node "${node}" \
     '.instances[]? | select(.host_id == $host and .node_name == $node).id' <<<"${entry}")
   if [[ -n "${instance}" ]]; then
-    # pgBackRest exits with 0 even if it cannot read the repository. Status 2 means that it has no backup.
+    # Check the status code in the JSON, because pgBackRest exits with 0 even if it cannot read the repository. Code 2
+    # is no failure: it means that the repository has no backup yet.
     if ! finished=$(get_pgbackrest_info "${instance}" "${number}" 2>/dev/null | jq -nr 'input[0]
       | if .status.code | IN(0, 1, 2) then [.backup[]?.timestamp.stop] | max // "" else error end' 2>/dev/null); then
       echo unknown

@@ -1,11 +1,11 @@
-# Reads "docker service inspect". Prints the settings that a start guard overrides, so that they can be
-# restored later. The five fields are separated by semicolons:
-# - the original restart delay, if it was saved in a label when an earlier start guard was added
+# Prints the settings of a Swarm service that a start guard overrides, so that they can be restored later.
+# Reads "docker service inspect". The output has five fields, separated by semicolons:
+# - the original restart delay, if an earlier start guard has saved it in a label
 # - the current restart delay
 # - the etcd mode
-# - OPTION=VALUE for each limit on retries. A start guard lifts these limits, because Swarm must retry the
-#   failing task until the host has been recovered
-# - the directory that an existing start guard mounts, unless the service is scaled down
+# - OPTION=VALUE for each setting that limits retries. A start guard lifts these limits, because Swarm must
+#   keep restarting the service until the host has been recovered
+# - the directory that an existing start guard mounts. It is empty if the service is scaled down
 .[0].Spec | [
   .Labels["plan.recovery.env"] // "",
   ((.TaskTemplate.RestartPolicy.Delay // 5e9) / 1e9 | tostring),

@@ -1,5 +1,5 @@
-# Exits unless the systemd unit of a host that has moved sets either the new peer address or none. The unit's
-# PGEDGE_PEER_ADDRESSES would override the new address that apply_new_address writes to the configuration file.
+# Exits unless this host's new address can take effect in its systemd unit. apply_new_address writes the address to the
+# configuration file. An old address in the unit's PGEDGE_PEER_ADDRESSES would override that file.
 require_no_old_address_in_unit() {
   local environment
   if ! has_own_address_changed; then return 0; fi

@@ -1,5 +1,5 @@
-# Recreates the databases' networks and services in a new Swarm. The Control Plane stores their complete specs, but
-# deploys them only in a database update. An update needs a running primary, so these scripts must deploy them first.
+# Recreates the databases' networks and services in a new Swarm, from the specs that the Control Plane has stored. The
+# Control Plane cannot do this itself: it deploys them only in a database update, which needs a running primary.
 
 # Recreates the missing networks and services of every database, for the hosts that are in this Swarm. A failure only
 # causes a warning, so that one database cannot delay the others or the recovery. Verification reports that database

@@ -43,10 +43,11 @@ RETURNS TABLE (name text, node text, copy_of text, whole jsonb, parts jsonb) LAN
     FROM pg_temp.fingerprint_rows(names)) AS numbered
   GROUP BY 1, 2, 3 $$;
 
--- Avoids asking the operator twice about the same difference. A table is left as it is if the operator accepted all
--- of its differing rows earlier. The exception is a table that newly missed commits may have written to. A newly
--- copied node uses the fingerprints (row hashes) that were accepted for its source node. Earlier releases saved no
--- fingerprints, so the operator is asked again about what was accepted with those releases.
+-- Avoids asking the operator twice about the same difference. Answers "leave it" for each table whose
+-- differing rows the operator has all accepted before. The operator is still asked if:
+-- - a newly found missed commit may have written to the table
+-- - the rows were accepted with an earlier release of plan, which saved no fingerprints (row hashes)
+-- What was accepted for a node also counts for a new copy of that node.
 CREATE FUNCTION pg_temp.keep_accepted_differences() RETURNS void LANGUAGE sql AS $$
   UPDATE questions AS q SET answer = 'leave it'
   WHERE NOT is_blocking AND NOT EXISTS (SELECT FROM missed_commits WHERE is_new AND missed_commits.name = q.name)

@@ -1,9 +1,11 @@
-# Reads a repair plan, and prints one word for what to do next. The operator must decide on each table that differs for
-# no known reason. The whole plan waits if a missed transaction may have written to such a table, so that the
-# transaction is not applied only in part.
-#   wait      the comparison is unfinished            pause   applications have to stop writing to some tables
-#   blocked   the plan waits for such a decision      apply   there are changes to make
-#   ask       the proposed changes need approval      done    there are no changes to make
+# Reads a repair plan, and prints one word for what to do next:
+#   wait      the comparison is unfinished
+#   blocked   the operator must first decide on a table that differs for no known reason. A missed
+#             transaction may have written to that table, and must not be applied only in part
+#   ask       the proposed changes need approval
+#   pause     applications have to stop writing to some tables
+#   apply     there are changes to make
+#   done      there are no changes to make
 include "plan-words";
 
 if .is_planned | not then "wait"

@@ -58,10 +58,10 @@ CREATE FUNCTION pg_temp.list_missed_writes() RETURNS void LANGUAGE sql AS $$
   UNION ALL SELECT name, key, node, at, NULL, -1, 'discarded since the loss' FROM discarded_deletes
   UNION ALL SELECT name, key, node, evidence.at, NULL, -1, 'missed commits of ' || evidence.origin
   FROM readings JOIN plan_comparison.evidence USING (node, name) WHERE kind = 'deleted' AND detail = stored_key
-  -- Find rows that this repair has inserted although the application had just deleted them. The replicated delete
-  -- arrived before the insert, and so had no effect. This applies only to tables that replicate every delete,
-  -- update and truncate; in other tables the row may be meant to stay. Do not reword the reason below:
-  -- find-unapproved.sql matches it.
+  -- Find rows that this repair has brought back by mistake. The application had just deleted such a row,
+  -- but the delete reached the node before the repair's insert, and so had no effect. Check only tables
+  -- that replicate every delete, update and truncate, because in other tables the row may be meant to stay.
+  -- Do not reword 'deleted during this repair': find-unapproved.sql matches that text.
   UNION ALL SELECT name, key, node, at, NULL, -1, 'deleted during this repair'
   FROM states JOIN plan_comparison.inserts USING (node, name, key, xid) JOIN tables USING (name)
   WHERE is_strict AND has_updates AND has_truncates
@@ -86,10 +86,9 @@ CREATE FUNCTION pg_temp.exclude_tables_from_proposal() RETURNS void LANGUAGE sql
   ) AS reasons (name, reason)
   GROUP BY name $$;
 
--- Proposes repairs for a lagging node, using the rows of the node that has missed no commits. A row is proposed
--- only if a missed write explains its difference, and the lagging node has not written the row since. Proposes
--- nothing if
--- --source-of-truth names a different node.
+-- Proposes to repair a lagging node with rows from the source node, which has missed no commits. A row is
+-- proposed only if the lagging node has missed a write to it, and has not written it since. Proposes
+-- nothing if --source-of-truth names a different source node.
 CREATE FUNCTION pg_temp.propose_missed_writes() RETURNS void LANGUAGE sql AS $$
   INSERT INTO plan_comparison.changes
   SELECT own.node, name, key, change.*, reason, source.node
@@ -106,10 +105,10 @@ CREATE FUNCTION pg_temp.propose_missed_writes() RETURNS void LANGUAGE sql AS $$
         AND own.is_unmoved AND (own.hash IS NULL OR own.at <= missed.at)
       ELSE source.copies - own.copies BETWEEN SYMMETRIC 0 AND missed.copies END $$;
 
--- Proposes to make the rows of a newly copied node equal to those of its source node. The exceptions are:
--- - a row that a client has written on the new node
--- - a row that the source lacks, if the table's deletes do not replicate. The new node may have its last copy
--- - all rows, if the new node already accepts clients and --source-of-truth names another node than its source
+-- Proposes to make the rows of a newly copied node equal to those of its source node. Skips a row if:
+-- - a client has written it on the new node
+-- - only the new node has it, and the table's deletes do not replicate. This may be the row's last copy
+-- Proposes nothing if the new node already accepts clients, and --source-of-truth names a different source.
 CREATE FUNCTION pg_temp.propose_changes_to_copies() RETURNS void LANGUAGE sql AS $$
   INSERT INTO plan_comparison.changes
   SELECT own.node, own.name, own.key, change.*, 'new copy of ' || source.node, source.node
@@ -123,7 +122,8 @@ CREATE FUNCTION pg_temp.propose_changes_to_copies() RETURNS void LANGUAGE sql AS
     AND ((SELECT request.source FROM request) IN ('', source.node)
       OR own.node IN (SELECT node FROM pg_temp.list_closed_copies())) $$;
 
--- Adds the row changes that missed commits or a new copy of a node justify to plan_comparison.changes.
+-- Proposes all row repairs, and adds them to plan_comparison.changes. They cover missed commits and newly
+-- copied nodes.
 CREATE FUNCTION pg_temp.propose_row_changes() RETURNS void LANGUAGE sql AS $$
   SELECT pg_temp.collect_row_versions();
   SELECT pg_temp.list_missed_writes();

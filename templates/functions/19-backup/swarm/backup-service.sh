@@ -35,8 +35,8 @@ list_service_files() {
   list_version_manifests "${container}"
 }
 
-# Prints the paths of the Control Plane's version manifests, which map each Postgres version to an image. If the setting
-# manifest_path names a file, that is the only manifest. Otherwise these are the cached copies of downloaded manifests.
+# Prints the paths of the Control Plane's version manifests, the files that map each Postgres version to an image.
+# Prints the file in the setting manifest_path if that is set, and otherwise the manifests that have been downloaded.
 list_version_manifests() {
   local container="$1"
   local path mounts file
@@ -125,8 +125,8 @@ collect_stack_file() {
     run cp -L -- "${STACK_FILE}" "${target}"
   elif exported=$(export_stack_file 2>/dev/null); then
     printf '%s\n' "${exported}" >"${target}"
-    # An earlier recovery may have left a stack file in plan-recovery/. Update that file, because the next recovery
-    # would prefer it to the stack file in the backup.
+    # If an earlier recovery has left a stack file in plan-recovery/, overwrite it with this export. The next recovery
+    # would use that file instead of the one in the backup, so it must be current.
     if [[ -s "${STACK_PATH}" && "$(<"${STACK_PATH}")" != "${exported}" ]]; then
       rewrite_file "${STACK_PATH}" <"${target}"
     fi
@@ -168,8 +168,8 @@ require_recoverable_swarm() {
   require_safe_to_force_new_cluster
 }
 
-# Prints the Swarm's row in the fault tolerance table (see list_failure_impact), given the API's list of hosts. A
-# manager that is not a Control Plane host is shown by its address.
+# Prints how many host failures the Swarm can survive, as a row for list_failure_impact. `hosts` is the API's list of
+# hosts. It supplies the names of the Swarm managers, and any manager that it lacks is shown by its address.
 assess_orchestrator_fault_tolerance() {
   local down="$1" hosts="$2"
   local managers

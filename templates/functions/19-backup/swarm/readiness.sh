@@ -1,4 +1,5 @@
-# Prepares a Swarm for a quick recovery without a registry. Backups contain no images, so the operator has to keep them.
+# Prepares a Swarm for a quick recovery while the image registry is unreachable. Backups contain no container images, so
+# these functions tell the operator which images to save.
 
 # Records and prints the images that a new machine needs. Does nothing on a worker, which cannot list the services.
 report_images_for_new_machine() {
@@ -21,8 +22,8 @@ report_images_for_new_machine() {
   fi
 }
 
-# Prints the images that the Control Plane runs to validate a port or a volume. They come from its version manifest (the
-# list of Postgres versions and their images), and may differ from the images that the databases run.
+# Prints the images of the temporary containers with which the Control Plane tests a port or a volume. They may differ
+# from the databases' own images. The Control Plane takes them from its version manifest, a list of Postgres images.
 list_validation_images() {
   local container="$1" manifests="$2"
   local versions repository images
@@ -41,9 +42,9 @@ list_validation_images() {
     'select(. != "") | if test("^([^/]*[.:][^/]*|localhost)/") then . else "\($repository)/\(.)" end' <<<"${images}"
 }
 
-# Prints the names of the Control Plane's built-in default Postgres images. The Control Plane uses them until it has
-# downloaded a list of images. The API does not name these images, so this searches the binary for image tags.
-# Fails if the default Postgres version has no tag there.
+# Prints the Postgres images that the Control Plane uses until it has downloaded a list of images. Their tags are built
+# into its binary, and the API does not show them, so this searches the binary. Fails if it finds no tag for the default
+# Postgres version.
 list_built_in_postgres_images() {
   local container="$1" versions="$2"
   local default pattern program tags
@@ -51,15 +52,15 @@ list_built_in_postgres_images() {
     'input | (.hosts? // .)[] | select(.id == $host).default_pgedge_version.postgres_version | strings') || return
   pattern=$(jq -r --arg default "${default}" '[$default, (.[] | strings)] | join("|") | gsub("[.]"; "[.]")' <<<"${versions}") || return
   program=$(jq -er 'select(.Path) | "\(.Id):\(.Path)"' <<<"${container}") || return
-  # The pattern allows two endings. Since Control Plane 0.10, a quote ends the tag. In earlier binaries, unrelated text
-  # can follow directly, so only one digit of the tag's final number is taken.
+  # Search the binary for image tags, which end in a number. Since Control Plane 0.10, a quote follows that number. In
+  # earlier binaries, unrelated digits can follow it directly, so without a quote only its first digit is taken.
   tags=$(with_timeout "${DEADLINE_TRANSFER}" 'docker' cp --follow-link "${program}" - \
     | LC_ALL=C grep -aoE "(${pattern})-spock[0-9.]+-standard-([0-9]+\"|[0-9])" | tr -d '"' | sed 's/^/pgedge-postgres:/') || return
   [[ "${tags}" == *":${default}-"* ]] && printf '%s\n' "${tags}"
 }
 
-# Succeeds if the Swarm takes Raft snapshots too rarely for a quick recovery. After --force-new-cluster, a manager
-# elects itself at once only if its Raft log since the last snapshot is short.
+# Succeeds if the Swarm takes Raft snapshots so rarely that a recovery would be slower. Rare snapshots leave a long Raft
+# log. With a long log, a manager takes longer to become the leader after --force-new-cluster.
 has_long_swarm_snapshot_interval() { is_true '.Swarm.Cluster.Spec.Raft.SnapshotInterval > 5' <<<"${DOCKER_INFO}"; }
 
 suggest_swarm_snapshot_interval() {
