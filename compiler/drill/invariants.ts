@@ -48,8 +48,8 @@ export function checkNoShellErrors(output: string): void {
  */
 export function checkRefusalChangedNothing({ status, calls }: Result): void {
   if (![64, 69, 77, 78].includes(status)) return;
-  // recover.sh runs several scripts, and only the last script has refused. Each script begins by taking the lock, so
-  // check only the calls after the last `flock`.
+  // recover.sh runs several scripts, and the earlier ones may have made changes legitimately. So check only the last
+  // script, which is the one that refused. Its calls begin at the last `flock`, because each script first takes a lock.
   const start = calls.findLastIndex(({ command }) => command.startsWith('flock --timeout 10 '));
   const change = calls
     .slice(Math.max(start, 0))
@@ -58,6 +58,7 @@ export function checkRefusalChangedNothing({ status, calls }: Result): void {
     throw new Finding(`refused with status ${status} after a change: ${change.command}`);
 }
 
+/** Whether a command only creates a directory, or only changes the scripts' own working files in plan-recovery/. */
 function changesOnlyWorkingCopies(command: string): boolean {
   if (command.startsWith('mv ')) return /-- plan-recovery\/\S+ plan-recovery\//u.test(command);
   return /^(?:mkdir |(?:rm|cp|chown|chmod|etcd|etcdutl) .*plan-recovery\/)/u.test(command);

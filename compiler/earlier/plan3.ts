@@ -1,5 +1,5 @@
-// Reads the scripts of the earlier releases whose plan.json has the format plan/3. Those scripts list their commands in
-// comments. For `plan review`, those releases hashed each script in smaller pieces than today.
+// Reads the scripts of old bundles, whose plan.json has the format plan/3. Those scripts list their commands in
+// comments. Their reviews also hashed smaller pieces of code than `plan review` does today.
 
 /** Whether an earlier release, whose plan.json had the format plan/3, generated this script. */
 export function isPlan3Script(text: string): boolean {
@@ -24,7 +24,7 @@ export function splitPlan3Script(text: string) {
     /^(?=# --- (?:page$|functions:|engine:))/mu,
   );
   return {
-    // Those releases did not hash the header, so any code in the header counts as unreviewed.
+    // A plan/3 review has no hash for the header. Include any code from there, so that it counts as unreviewed.
     main: [...splitBlocks(header), main],
     functions: splitBlocks(functions),
     runtime: splitBlocks(runtime.join('')),

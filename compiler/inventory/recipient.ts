@@ -11,7 +11,7 @@ export function isAgeRecipient(text: string): boolean {
   return text.startsWith('age1') ? hasValidChecksum(text) : isCompleteSshKey(text);
 }
 
-/** age keys end in a Bech32 checksum, which catches typing errors. */
+/** Verifies the Bech32 checksum at the end of an age key, which catches typing errors. */
 function hasValidChecksum(key: string): boolean {
   const prefix = [...Buffer.from('age')];
   const data = [...key.slice('age1'.length)].map((letter) => bech32Alphabet.indexOf(letter));

@@ -120,7 +120,7 @@ interface Packing extends PackRequest {
   readonly folder: string;
   readonly bundle: CheckedBundle;
   readonly cluster: Cluster;
-  /** SHA256SUMS and its signature, by path. */
+  /** The text of the files that SHA256SUMS cannot list, by path: SHA256SUMS itself, and its signature. */
   readonly unlisted: ReadonlyMap<string, string>;
 }
 
@@ -141,8 +141,8 @@ async function writeArchives(packing: Packing): Promise<Report<Packed>> {
       const name = `${cluster.name}-${host?.id ?? getCompleteArchiveSuffix(cluster)}.tar.gz`;
       progress(`Packing ${name}`);
       await nextTurn();
-      // In a cluster with one host, that host's archive has every script. `plan verify` therefore treats the archive as
-      // the complete bundle, and expects all other files in it too.
+      // If the cluster has only one host, give that host all files. Its archive has every script anyway, so
+      // `plan verify` takes it for the complete bundle, and would report any other file as missing.
       const files = selectFiles(cluster.hosts.length === 1 ? null : host);
       const [file, draft] = [join(out, name), join(work.fresh, name)];
       const written = writeArchive(
@@ -222,8 +222,8 @@ function createFileSelector(files: readonly CompressedFile[]) {
     scripts.push(file);
   }
   const common = files.filter(({ holder }) => holder.kind === 'everyone');
-  // Bundles of earlier releases have documents for each possible recovery host. Every server gets all of them, because
-  // it may need any of those runbooks or monitoring files.
+  // Give every server all documents. A bundle of an earlier release has a runbook and monitoring files for each
+  // possible recovery host, and a server may need any of them.
   const documents = files.filter(({ holder }) => holder.kind === 'document');
   const select = ({ id, mode }: Host) => [
     ...common,

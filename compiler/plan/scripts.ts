@@ -39,7 +39,7 @@ export function listRecoverySteps(
   const guide = rejoin === 'guide';
   const swarm = orchestrator === 'swarm';
   const newSwarm = swarm && chosen?.state === 'replaced';
-  /** Whether the recovery is expected to remove this host from the cluster, rather than to reattach it. */
+  /** Whether the recovery is expected to remove this host from the cluster. Other hosts keep their place in it. */
   const isRemoved = (host: Host) => !hasDisk(host) || (guide && host.mode === 'server');
   return [
     ...(['prepare', 'restore', 'rewrite', 'start'] as const).map((role) => step(role, null)),
@@ -56,8 +56,8 @@ export function listRecoverySteps(
         step('client-clear', host, isRemoved(host)),
         step('client-join', host, isRemoved(host)),
       ]),
-    // Phase 1 may unexpectedly have to create an empty Swarm. These optional steps then let the client hosts join that
-    // Swarm.
+    // Phase 1 normally keeps the Swarm, but may have to create an empty one. For that case, add an optional step in
+    // which each client host joins the new Swarm.
     ...(swarm && !newSwarm ? intactClients : []).map((host) => step('client-swarm', host, false)),
     ...(intactClients.length > 0 ? [step('clients', null)] : []),
     // One run of re-add.sh adds back the database nodes of all hosts, so the step names no host.
@@ -66,6 +66,7 @@ export function listRecoverySteps(
   ];
 }
 
+/** Builds a recovery step. `role` is the kind of script to run, and `target` is the host that it acts on, if any. */
 function step(role: Role, target: Host | null, isExpected = true): Step {
   return { role, target: target?.id ?? null, when: isExpected ? 'always' : 'if-needed' };
 }

@@ -169,6 +169,7 @@ function describeBackupZoneChange(old: InventoryText, now: InventoryText): reado
     : [`Better, if the target of the backups is outside zone ${after.zone}`];
 }
 
+/** Joins the paths and digests of the bundled tools into one string, so that two bundles' tools can be compared. */
 function joinToolDigests({ files }: DiffInput): string {
   return [...(files ?? [])]
     .filter(([path]) => path.startsWith('tools/'))

@@ -66,9 +66,9 @@ function hideVariableNames(command: string): string {
 }
 
 /**
- * Whether the old bundle could already make the new change. Both changes have the same command. The answer is no if the
- * command has become irreversible, or no longer requires an option. Other conditions are ignored, because they are free
- * text that varies between scripts.
+ * Whether the old bundle could already make a change of the new bundle. `old` and `now` have the same command.
+ * Returns false if the command has become irreversible, or if it now runs without an option that it used to require.
+ * Other conditions are ignored, because they are free text that varies between scripts.
  */
 function wasAlreadyPossible(old: Change, now: Change): boolean {
   const needed = listRequiredOptions(now);

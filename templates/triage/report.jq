@@ -1,13 +1,13 @@
 # Formats triage's JSON report for the terminal: the state of quorum, the findings from worst to best, and the next
 # command.
 
-# Warns about other servers that are up while their etcd is not listening. Phase 1 stops the Control Plane, so a
-# recovery may already have begun on such a server.
+# Warns that a recovery may already have begun on another server. The sign is a server that is up while its
+# etcd is not listening, which is how phase 1 leaves it.
 def warn_of_begun_recovery:
   .host as $host | [.hosts | to_entries[] | select(.key != $host and .value.etcd == "closed" and .value.api != "409").key]
   | select(. != []) | "First, a recovery may have begun on \(join(", ")). There, run: bash recover.sh --status";
 
-# Tells the operator which command to run next, now that quorum is lost.
+# Tells the operator which command to run next. Used only if quorum is lost.
 def next_command:
   .host as $host
   | if .data.state == "client" or any(.hosts | del(.[$host])[]; .etcd | IN(null, "silent") | not) then

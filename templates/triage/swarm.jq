@@ -1,4 +1,4 @@
-# triage.sh saves the output of each check under a name. This is the name for the check of the orchestrator.
+# Returns the name under which triage.sh saves the output of its check of the orchestrator.
 def orchestrator_probe: "swarm";
 
 # Changes a finding's advice if the Swarm has lost quorum but etcd has not. The usual advice is to let phase 1

@@ -112,8 +112,8 @@ export function formatChangeTable(changes: readonly DeclaredChange[]): readonly 
 }
 
 /**
- * Whether the second change is a duplicate that can be left out of the list. It is if the first change has the same
- * command, and is made whenever the second is.
+ * Whether the change `other` can be left out of the list, because `listed` already covers it. Both must be the same
+ * command, declared at the same place. Every condition of `listed` must also be a condition of `other`.
  */
 function isSecondChangeRedundant(listed: DeclaredChange, other: DeclaredChange): boolean {
   const isShared = ({ text }: Condition) => other.conditions.some((each) => each.text === text);
@@ -182,6 +182,7 @@ export function createLineNumberFinder(script: string): (place: string) => numbe
   };
 }
 
+/** Parses the conditions on a line of a script's list of changes. Each is written `[if ...]` or `[rarely, if ...]`. */
 function readConditions(text: string): readonly Condition[] {
   return [...text.matchAll(/\[(rarely, )?if ([^\]]*)\]/gu)].map(([, rarely, condition = '']) => ({
     text: condition,

@@ -27,7 +27,7 @@ record_events() {
     printf '%s\n' "${events}" >>"${EVENT_QUEUE}" || true
     return 0
   fi
-  # A colon after the script's name marks the line as an event, unlike an ordinary message that contains JSON.
+  # Put a colon after the script's name. That tells events apart from ordinary log messages that contain JSON.
   while IFS= read -r event; do LOG_NAME="${LOG_NAME}:" log "${event}"; done <<<"${events}" || true
   flush_to_disk "${LOG_FILE}" || true
   # Errors are not sent to syslog, because they may quote database rows, and syslog has more readers than our log.

@@ -121,8 +121,8 @@ probe_port() {
   echo "${best}"
 }
 
-# Prints `open`, `refused` or `silent` (no answer) for a port. Fails if the error is on this machine. Printing `silent`
-# would be unsafe then, because a server that has quorum would appear to be down.
+# Connects to a port, and prints `open`, `refused` or `silent` (no answer). If a fault on this machine prevents the
+# attempt, fails instead of printing `silent`. Otherwise a server that has quorum could appear to be down.
 probe_ip_address() {
   local ip_address="$1" port="$2" seconds="$3"
   local error status=0
@@ -140,8 +140,8 @@ probe_ip_address() {
   fi
 }
 
-# Succeeds if a connection error means that the address is unreachable. The error "Cannot assign" counts only for IPv6,
-# where it usually means that IPv6 is disabled here. For IPv4, it means that this machine has run out of ports.
+# Succeeds if a connection error means that the address is unreachable. "Cannot assign requested address" counts only
+# for IPv6, where it usually means that IPv6 is disabled here. For IPv4, it means that this machine has no free ports.
 is_unreachable_error() {
   local address="$1" error="${2,,}"
   local network='unreachable|no route|is down|timed out|reset|protocol|not supported|invalid argument'
@@ -190,9 +190,9 @@ http_request() {
     --max-time "$((seconds * factor))" "${resolved[@]}" "${@:2}"
 }
 
-# Succeeds if the last curl command failed because of the server, the network or a certificate. Other failures, such as
-# a full disk, say nothing about the server. A local certificate that curl cannot read also counts. That is common on a
-# new machine or after a power cut, and must not stop the scripts that join the machine to the cluster.
+# Succeeds if the last curl command failed because of the server, the network or a certificate. That includes a local
+# certificate that curl cannot read, which is common on a new machine or after a power cut, and must not stop the
+# machine from joining the cluster. Fails for other local errors, such as a full disk: they say nothing about a server.
 is_http_or_network_error() {
   local status="$?"
   case "${status}" in

@@ -20,8 +20,8 @@ use_bundled_tools() {
   info "This copy of the bundle has no tools/${architecture}: using this host's tools"
 }
 
-# Verifies the checksums of the bundled tools. Hashing takes about a second, which would prolong the outage in phases 2
-# to 4. So a script skips the hashing if its parent, such as recover.sh, has done it and no file has changed since.
+# Verifies the checksums of the bundled tools. Skips the check if a parent script, such as recover.sh, has made it and
+# no tool has changed since. Hashing takes about a second, which would prolong the outage in each of phases 2 to 4.
 require_bundled_tool_checksums() {
   local folder="$1" architecture="$2" expected="$3"
   local files found
@@ -117,7 +117,7 @@ require_base_tools() {
   fi
 }
 
-# Runs a command, and fails if the program rejects one of its options.
+# Tests whether a program supports the given options, by running it with them. Fails if it reports a usage error.
 has_support_for_options() { is_successful '^[12] .*(unrecognized|unknown|invalid option|bad arg|usage)' "$@"; }
 
 # Exits unless GNU tar 1.29 or later is installed.
@@ -131,8 +131,8 @@ require_gnu_tar() {
   require_minimum_version 1.29 tar --version
 }
 
-# Exits if any of the programs below is BusyBox's version, which lacks options that the scripts use. This check runs
-# first, because BusyBox's errors would otherwise look like a lock conflict or a damaged file.
+# Exits if a standard program, such as flock or gzip, is BusyBox's version, which lacks options that the scripts use.
+# This check runs first, because BusyBox's errors would otherwise look like a lock conflict or a damaged file.
 require_no_busybox() {
   local busybox name path
   local -a applets=()

@@ -30,8 +30,8 @@ print_nat_advice() {
 }
 
 # Exits unless this machine can connect to its own translated address (hairpin NAT). The scripts reach this host's API
-# and etcd at that address, but not every router supports such connections. A refused connection passes if the API's
-# port is closed on loopback too, because the Control Plane is then simply stopped.
+# and etcd at that address, but not every router supports such connections. If the connection is refused, tries the
+# API's port on loopback. If that port is closed too, the check passes, because the Control Plane is simply stopped.
 require_hairpin_nat() {
   local port
   port=$(probe_port "${API_URL}")

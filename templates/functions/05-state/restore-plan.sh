@@ -44,8 +44,8 @@ is_planned() {
   is_listed "${step}" "${RESTORE[steps]}"
 }
 
-# Exits unless the restore plan is from this boot, and has not expired. The plan expires an hour after an event, such as
-# phase 1. The arguments are the event's name, the uptime at the event, and the fix to suggest.
+# Exits unless the restore plan is from this boot, and has not expired. It expires an hour after `event`, which is the
+# check or phase 1. `since` is the system's uptime at that event, and `fix` is the advice for the error message.
 require_unexpired_plan() {
   local event="$1" since="$2" fix="$3"
   local uptime
@@ -64,8 +64,8 @@ get_restore_plan_field() {
   jq -Rsrc "fromjson? | objects | ${filter} | values" "${RUN_DIR}/restore-plan.json"
 }
 
-# Succeeds if the restored etcd data cannot have missed a failover, and so names the current primaries. The answer comes
-# from the restore plan. Earlier releases had no restore plan, so their marker file `current` is read too.
+# Succeeds if the restored etcd data is known to name the current primaries, with no failover since. The restore plan
+# records that answer. Earlier releases had no restore plan, and recorded it in the marker file `current`.
 is_restored_data_current() {
   local rule
   rule=$(get_restore_plan_field .promotion.rule) || abort

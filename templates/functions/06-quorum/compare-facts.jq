@@ -1,6 +1,6 @@
-# Reads two restore plans, and describes the first difference in what check.sh found on the hosts. Ignores
-# timestamps. Also ignores the list of databases, which is only used to predict the outcome. That list is read
-# from etcd, so any change to it also changes etcd's revision, which is compared.
+# Describes the first difference between two restore plans, comparing the facts that check.sh found on the
+# hosts. Ignores timestamps, and the list of databases, which only serves to predict the outcome. A change
+# to that list is still noticed, because it raises etcd's revision.
 def describe_host: "\(.state // "unknown")\(if .revision then " at revision \(.revision)" else "" end)";
 
 [inputs.facts | del(.uptime, .time, .databases)] as [$old, $new]

@@ -1,9 +1,9 @@
 # Compares this host's etcd data with its backups. The argument `backups` is the output of list_backups, highest
 # revision first.
 
-# Exits if a backup on this host has a higher revision than the data to restore. That happens, for example, after a disk
-# was restored from an image. The operator has to choose, because the backup could be from a recovery that was rolled
-# back.
+# Exits if a backup on this host has a higher revision than the data to restore, for example after a disk was restored
+# from an image. The operator must then choose between the backup and that data. The script cannot simply prefer the
+# backup, because the backup could be from a recovery that was rolled back.
 require_no_newer_backup() {
   local restored="$1" backups="$2"
   local revision created path age
@@ -24,8 +24,8 @@ require_no_newer_backup() {
 die_offering_backups() {
   local problem="$1" backups="$2" file_revision="$3"
   local revision created path age best='' database="${DATA_DIR}/etcd/member/snap/db"
-  # etcd's database file is usually newer than any backup: without the write-ahead log, it lacks only the last few
-  # changes.
+  # Suggest etcd's database file, unless a backup is newer. The file is usually the newest, because it lacks only the
+  # last few changes, which are in etcd's write-ahead log.
   if [[ -n "${file_revision}" ]]; then
     info "Database file: revision ${file_revision}, intact: ${database}"
     revision="${backups%%$'\t'*}"

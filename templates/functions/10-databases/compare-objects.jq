@@ -1,8 +1,8 @@
-# Checks that a rebuilt node has the expected roles, settings and privileges, which each node's metadata lists
-# as `objects`. Prints {name, text, sql} for each object that is missing or different on the rebuilt node.
-# Normally, each object is compared with the lost node's definition, as the last backup saved it. It is compared
-# with the source node's definition if the backup saved no objects, or if the object has since changed on a
-# surviving node.
+# Checks that a rebuilt node has the expected `objects`: roles, settings and privileges. Prints {name, text,
+# sql} for each object that is missing or different on that node. The expected definition is normally the
+# lost node's, as the last backup saved it. The source node's definition is used instead in two cases:
+#   - the backup saved no objects
+#   - the object has changed on a surviving node since the backup
 include "expectations";
 
 drop_metadata_of_other_database | .rebuilt as $node | .metadata as $metadata | .saved_metadata as $saved_metadata

@@ -4,10 +4,10 @@
 # through `run`, so that they are logged.
 query_instance() { query_with_reconnect 30 "$@"; }
 
-# Like query_with_timeout, but retries a failed connection. RECONNECT_TO names the only instance to retry, and
-# RECONNECT_UNTIL is the deadline. Those variables are set only during a promotion, whose statements are safe to repeat.
-# A network that has just come back can drop connections for several seconds. Without retries, that would leave the
-# promoted node read-only.
+# Runs query_with_timeout, and retries if the connection fails during a promotion. A network that has just come back can
+# drop connections for several seconds, and a failed query would leave the promoted node read-only. Only the instance in
+# RECONNECT_TO is retried, until the deadline RECONNECT_UNTIL. Only a promotion sets those variables, because its
+# statements are safe to repeat.
 query_with_reconnect() {
   local instance="$3"
   local status connection_failed=2
@@ -32,9 +32,9 @@ ask_instances() {
   echo "{${answers}}"
 }
 
-# Runs one instance's queries in a single psql session, and prints "INSTANCE": {LABEL: RESULT}. psql is told to print
-# "answer LABEL HAS_FAILED" after each result. That output is parsed with awk, because jq garbles long lines of raw
-# input.
+# Runs one instance's queries in a single psql session, and prints the JSON fragment "INSTANCE": {LABEL: RESULT}.
+# After each result, psql prints a separator line with the query's label and whether it failed. awk parses that output,
+# because jq garbles long lines of raw input.
 run_queries_in_one_session() {
   local seconds="$1" database="$2" database_name="$3" instance="${*: -1}"
   local error_file="${SCRATCH}/error.${BASHPID}" output
@@ -60,7 +60,7 @@ ask_instance() {
   [[ "${answers}" == *'":{"result":'* ]] && jq -c '.[].result' <<<"${answers}"
 }
 
-# Exits because an instance has not answered a query. The argument `undone` describes the work that is left unfinished.
+# Exits because an instance has not answered a query. `undone` is a phrase that tells the operator what was not done.
 die_instance_query_failed() {
   local instance="$1" undone="$2"
   die_timed_out "could not query ${instance}, so ${undone}" 'plan-recovery/log says why. Run this script again'
@@ -84,8 +84,8 @@ probe_subscriber_reached_lsn() {
     | jq --arg provider "${provider}" --argjson position "${position}" '.[].progress[$provider].lsn >= $position'
 }
 
-# While the Control Plane copies a node, some of its steps wait for the next commit on another node. An idle node would
-# commit nothing until autovacuum happens to run, so this function commits a transaction that changes no data.
+# Commits a transaction that changes no data, to keep the copying of a node from stalling. While the Control Plane
+# copies a node, it waits for the next commit on other nodes. An idle node would commit nothing until autovacuum runs.
 commit_empty_transaction() {
   local database="$1" instance="$2" database_name="$3"
   # Change: psql SELECT pg_logical_emit_message(...) (an empty transaction, which a copy waits for)

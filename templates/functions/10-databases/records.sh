@@ -5,10 +5,10 @@ read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
 
 die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
 
-# Prints one JSON object with this bundle's etcd keys, Patroni's keys and the Control Plane's instances, or exits. All
-# are read at the same etcd revision. Any arguments are further key prefixes to read. See jq_decode_records. Looking up
-# the Control Plane's key prefix takes another etcd login. So the first attempt assumes KEY_ROOT, which is usually
-# empty, and the prefix is looked up only if that attempt fails.
+# Prints the databases' state in etcd as one JSON object (see jq_decode_records), or exits. It has the recovery's keys,
+# Patroni's keys and the Control Plane's instances, all at one revision. Arguments are further key prefixes to read.
+# The first attempt assumes that the Control Plane's keys begin with KEY_ROOT, which is usually empty. Their real prefix
+# is looked up only if that attempt fails, because the lookup costs another etcd login.
 # shellcheck disable=SC2120  # most callers need no further prefix
 read_etcd_database_state() {
   local records root

@@ -45,7 +45,7 @@ get_published_incident_start() {
   read_etcd get --print-value-only plan-recovery/began | awk -v id="${RECOVERY_ID}" '$1 == id { print $2 }'
 }
 
-# Exits unless the recovery host has verified the cluster.
+# Exits unless the recovery host has verified the cluster. The proof is that it has saved the incident's start in etcd.
 require_published_incident_start() {
   local began
   began=$(get_published_incident_start)

@@ -1,7 +1,7 @@
-# A `loss` is a JSON object that says which commits a node has missed from another node, the origin. Its times are
-# commit times on the origin's clock, in seconds. It has one of two forms:
-#   {node, origin, after, before}    the origin's commits between these two times
-#   {node, origin, after, reached}   the origin's commits after this time, up to the latest that any node has reached
+# Keeps track of missed commits. A `loss` is a JSON object that says which commits of the node `origin` never arrived on
+# `node`. Its other fields are commit times on the origin's clock, in seconds. It has one of two forms:
+#   {node, origin, after, before}    the commits between `after` and `before`
+#   {node, origin, after, reached}   the commits between `after` and the highest `reached` of any loss from that origin
 
 # Records in etcd that a node has missed a range of another node's commits. This must be saved now: rows are compared
 # only once all nodes are up, and by then the replication positions no longer show what was missed.
@@ -39,9 +39,9 @@ save_missing_rows_warning() {
   run tee -a -- "plan-recovery/repairs/${database}" <<<"${note//$'\n'/${time}$'\n'}${time}"
 }
 
-# Records in etcd that a promotion has been checked for skipped commits. Without this record, verification would compare
-# all tables. The argument `timeline` has the form DATABASE:NODE/CHECKSUM. CHECKSUM is that of the timeline history file
-# that Postgres wrote at the promotion.
+# Records in etcd that a promotion has been checked for skipped commits, so that verification need not compare all
+# tables. `timeline` identifies the promotion as DATABASE:NODE/CHECKSUM. The checksum is taken of the timeline history
+# file that Postgres wrote at the promotion.
 record_checked_timeline() {
   local timeline="$1"
   # Change: etcdctl put plan-recovery/timelines/<node>/<timeline>

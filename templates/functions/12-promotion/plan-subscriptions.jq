@@ -1,11 +1,11 @@
-# Finds the subscribers (peers) that can resume replication from a promoted node now. Reads the result of
-# read_etcd_database_state, the API's description of a database, and its primaries' replication metadata. Prints these
-# lines:
-#   1      the nodes to wait for: those that have not answered, but are promoted or have an instance on $host
-#   2      the primaries that have answered
-#   3      the promoted nodes and their peers that have not answered, or `-`
-#   rest   one for each peer that can be handled now: the promoted node as DATABASE:NODE, the peer, the promoted node's
-#          primary, the peer's primary or `removed`, and the promoted node's slots
+# Finds the subscribers that can resume replication from a promoted node now. Reads three inputs: the result
+# of read_etcd_database_state, the API's description of a database, and the replication metadata from each
+# primary that has answered. Prints:
+#   line 1   the nodes to wait for: any with no answer yet that is promoted or has an instance on $host
+#   line 2   the primaries that have answered
+#   line 3   the promoted nodes and subscribers that have not answered, or `-`
+#   then     for each subscriber that is ready: DATABASE:NODE SUBSCRIBER PRIMARY SUBSCRIBER_PRIMARY SLOTS
+# NODE, PRIMARY and SLOTS describe the promoted node. SUBSCRIBER_PRIMARY is `removed` for a removed node.
 input as {$holds, $promotions} | input as {$id, $spec, $instances}
 | INDEX(input | to_entries[] | (.value.node_metadata | values) + {instance: .key}; .node) as $metadata
 | [$spec.nodes[].name | select($holds["\($id):\(.)"] | not)] as $unheld

@@ -21,8 +21,8 @@ lift_promotion_holds() {
     promote_held_nodes_when_ready "${scopes}"
     wait
     records=$(read_etcd_database_state)
-    # Do not end any quarantine while any new primary still has default_transaction_read_only on. A replica that Patroni
-    # copies from such a primary would inherit the setting.
+    # End the quarantines only once every new primary has default_transaction_read_only off again. Otherwise a replica
+    # that Patroni copies from such a primary would inherit the read-only setting.
     if is_true 'all(.promotions[]; .read_only == [])' <<<"${records}"; then release_quarantined_instances "${records}"; fi
   fi
   finish_promotions "${records}"
@@ -203,5 +203,5 @@ report_promotion_decision() {
     <<<"${decision}" | while IFS= read -r line; do info "${line}"; done
 }
 
-# Prints the host's name unless the host is known to be up. Messages suggest removing only such hosts.
+# Prints a host's name if a message may suggest removing the host. Prints nothing if its old machine is known to be up.
 print_host_if_removable() { print_host_removal_advice "$1" "$1"; }

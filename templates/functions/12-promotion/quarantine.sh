@@ -7,8 +7,8 @@
 # Reason: Patroni does not start Postgres until it can read etcd, so the data stays untouched however the host comes
 # back.
 
-# Quarantines an instance: revokes its etcd role, so that Patroni cannot start it. Also saves the argument `record` in
-# etcd: {timeline, position, history}, the end of the primary's WAL. Before the instance may rejoin, its own WAL is
+# Quarantines an instance: revokes its etcd role, so that Patroni cannot start it. `record` says where the primary's WAL
+# ends, as {timeline, position, history}, and is saved in etcd. Before the quarantined instance may rejoin, its WAL is
 # checked for commits beyond that point.
 quarantine_instance() {
   local instance="$1" record="$2"
@@ -16,8 +16,8 @@ quarantine_instance() {
   id=$(jq -r .id <<<"${instance}")
   record=$(jq -c --argjson instance "${instance}" '.created_at = $instance.created_at' <<<"${record}")
   roles=$(get_etcd_roles "instance-${id}")
-  # An instance without its etcd role is already quarantined, so keep the WAL position that was saved the first time.
-  # That position is lower, so the later check for extra commits reads more of the instance's WAL.
+  # An instance without its etcd role is already quarantined. Keep the WAL position that was saved back then: it is
+  # lower, so the search for commits that only this instance has will start earlier.
   if ! is_listed "instance-${id}" "${roles}"; then return 0; fi
   # Change: etcdctl put plan-recovery/quarantine/<instance> ...
   run etcdctl_timed put "plan-recovery/quarantine/${id}" "${record}"
@@ -86,8 +86,8 @@ release_quarantined_instances() {
 for good, create the empty directory. Then run bash recover.sh again"
       continue
     fi
-    # If an interrupted run has already given the instance its etcd role back, Patroni may be running. The data
-    # directory must then stay where it is.
+    # Check the data, and possibly set it aside, only while the instance still lacks its etcd role. If an interrupted
+    # run has already given the role back, Patroni may be using the data directory.
     roles=$(get_etcd_roles "instance-${id}")
     verdict='none'
     if ! is_listed "instance-${id}" "${roles}"; then verdict=$(probe_diverged_commits "${instance}" "${directory}"); fi

@@ -1,8 +1,8 @@
-# Builds the JSON object that tracks an unfinished promotion in etcd. Reads the node's existing object or null,
-# and then two results from the instance to promote: list-peers.sql and progress.sql. $instance is empty until
-# the instance's Spock slots have been renamed.
-# This node may have been promoted before, with a subscriber's position still unchecked. That subscriber may
-# have diverged at either promotion, so its entry keeps the lower of the two WAL positions.
+# Builds the JSON object that tracks an unfinished promotion in etcd. Reads three inputs: the node's
+# existing object (or null), and the results of list-peers.sql and progress.sql on the instance to promote.
+# $instance names that instance, but is empty before its Spock slots have been renamed. If a subscriber is
+# still unchecked from an earlier promotion of this node, its entry keeps the lower of the old and new WAL
+# positions. That is because the subscriber may have diverged at either promotion.
 input as $earlier | input as $peers | input as $progress
 | ($earlier | select(.is_promoted).peers) // {} | . as $unchecked
 | {$may_lag, peers: ($peers | with_entries(.key as $peer | .value += ($progress[$peer] | {received_until})

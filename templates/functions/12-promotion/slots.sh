@@ -11,8 +11,9 @@
 #   read_only     the instances that stay read-only until their missing slots exist and their sequences are advanced
 #   may_lag       whether an instance that was left out of the promotion may have had more commits
 #   is_promoted   whether the new primary is running and has been prepared for writes
-#   peers         {PEER: {has_slot, position, last_commit, received_until}} as of the promotion: see SQL_LIST_PEERS.
-#                 sent_until is added when the peer is checked: the time up to which it has this node's commits
+#   peers         for each subscriber, {has_slot, position, last_commit, received_until} at the time of the promotion
+#                 (see SQL_LIST_PEERS). Once checked, it also has sent_until: the time up to which it has received
+#                 this node's commits
 
 # Terminates any process that is using one of a replica's Spock slots, and then prints {blocker, progress, peers}.
 # `blocker` says why the slots cannot be renamed, or is empty. `progress` and `peers` describe the replication with each
@@ -26,9 +27,9 @@ free_and_inspect_spock_slots() {
     | jq -nce 'input[] | select(.blocker > "" or (.blocker and has("progress") and .peers))'
 }
 
-# Renames an instance's Spock slots before its promotion, so that no subscriber can connect until it has been checked.
-# Does nothing in a database with one node. Returns a failure, with no slot renamed, if the slots cannot be inspected or
-# cannot be renamed. Any error after the renaming has begun exits the script.
+# Renames an instance's Spock slots before its promotion, so that each subscriber has to wait until its position has
+# been checked. Does nothing in a database with one node. If the slots cannot be inspected or renamed, fails without
+# changing them. Once the renaming has begun, any error exits the script.
 rename_slots_before_promotion() {
   local scope="$1" instance="$2" may_lag="$3" is_replaying="${4:-false}"
   local database="${scope%%:*}" name facts fields blocker progress peers earlier record sql
@@ -43,8 +44,8 @@ rename_slots_before_promotion() {
   fi
   if [[ "${peers}" == '{}' ]]; then return 0; fi
 
-  # Record the promotion in etcd before renaming the slots, so that a rerun after an interruption knows to rename them
-  # back. Update that record after the renaming, which shows which slots could be kept.
+  # Record the promotion in etcd first, so that a run after an interruption knows to rename the slots back. The record
+  # is saved again after the renaming, because only then is it known which slots could be kept.
   earlier=$(get_promotion_progress "${scope}") || abort
   record=$(jq_record_promotion -nc --arg instance '' --argjson may_lag "${may_lag}" \
     <<<"${earlier} ${peers} ${progress}") || abort
@@ -97,9 +98,9 @@ set_read_only() {
   run query_instance "${database}" "${instance}" postgres '\set ON_ERROR_STOP on' "${sql}" "${SQL_RELOAD_SETTINGS}" </dev/null
 }
 
-# Waits for a promotion, and then prepares the new primary for writes. Creates its missing slots, and advances its
-# sequences if it may lack commits. The node stays read-only until all of that has succeeded, because a slot never sends
-# rows that were written before the slot existed.
+# Waits for a promotion, and then prepares the new primary for writes. Creates any missing Spock slots. If the new
+# primary may lack commits, also advances the sequences. The node stays read-only until both steps have succeeded,
+# because a slot never sends rows that were written before the slot existed.
 make_promoted_node_writable() {
   local scope="$1"
   local database="${scope%%:*}" record fields missing may_lag instances name primary history standbys sql instance
@@ -142,8 +143,8 @@ make_promoted_node_writable() {
   fi
 }
 
-# Prints `primary INSTANCE HISTORY STANDBYS` once the instance in Patroni's leader key has left recovery. HISTORY is the
-# checksum of its timeline's history file. STANDBYS is empty unless commits are waiting for a synchronous standby.
+# Prints `primary INSTANCE HISTORY STANDBYS` once Postgres has promoted the node's Patroni leader. HISTORY is a checksum
+# of the timeline history file. STANDBYS names the synchronous standbys that commits are waiting for, if there are any.
 probe_promoted_primary() {
   local scope="$1"
   local leader

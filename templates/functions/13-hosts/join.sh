@@ -1,6 +1,6 @@
 # Exits unless any rollback that was begun on this host has finished.
-# Sets RUN_DIR, the directory for this recovery's state. A joining host has no etcd user yet, and so cannot read the
-# recovery's ID. It therefore reuses the directory of an unfinished attempt if there is one, or else chooses a new one.
+# Sets RUN_DIR, the directory for this recovery's state. Reuses the directory of an unfinished attempt, or else chooses
+# a new one. The recovery's ID cannot decide this, because a joining host has no etcd user yet to read the ID with.
 select_run_directory_for_join() {
   select_latest_recovery_dir
   require_no_partial_rollback

@@ -1,6 +1,6 @@
-# True if a database's name has only characters that Postgres allows in the name of a replication slot. Before
-# Control Plane 0.11, the name goes verbatim into the slots for a new node. Those slots are created on every node
-# except the source node, so a bad name matters only with two or more existing nodes.
+# True if a database's name is valid as part of a replication slot's name. Before Control Plane 0.11, adding
+# a node creates slots whose names contain the database's name verbatim. The source node gets no such slot,
+# so an invalid name matters only if the database already has two or more nodes.
 def is_valid_in_slot_name: test("^[a-z0-9_]+$");
 
 # True if Spock truncates or alters this database name when it builds a slot's name. The Control Plane uses the

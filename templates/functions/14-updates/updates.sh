@@ -6,10 +6,10 @@ update_database() {
   require_completed_task "the update of ${database}"
 }
 
-# Sends a database update to the API, and waits for its task. The request is in the file KIND.json, where KIND is
-# `removal` (of lost hosts), `addition` (of instances), `withdrawal` (of a failed addition) or `opening` (to clients).
-# If the script is interrupted, the next run waits for the same task instead of sending the request again. For that, the
-# update is saved in the field `update` of the etcd key plan-recovery/removed/DATABASE. The caller deletes that field.
+# Sends a database update to the API, and waits for its task. The request is in the file KIND.json. KIND is `removal` of
+# lost hosts, `addition` of instances, `withdrawal` of a failed addition, or `opening` of new nodes to clients.
+# The update is also saved in etcd, so that a run after an interruption waits for the same task instead of sending it
+# again. The caller must delete that entry: the field `update` of the key plan-recovery/removed/DATABASE.
 send_database_update() {
   local database="$1" kind="$2" query="$3" watcher="${4:-}"
   local directory="${SHARED_SCRATCH}/databases/${database}"
@@ -62,9 +62,9 @@ require_unchanged_spec() {
   fi
 }
 
-# Records a database update in etcd before the request is sent, because the response with the task's id may never
-# arrive. Also saves the id of the database's latest task so far. Task ids sort by time, so a later run can recognize
-# the update's task as the first update task with a higher id.
+# Records a database update in etcd before it is sent, so that a later run can find its task even if the API's response
+# is lost. The record has the highest task id so far. Task ids sort by time, so the first update task above that id
+# belongs to this update.
 record_pending_update() {
   local database="$1" kind="$2"
   local latest cancelling=false
@@ -75,11 +75,12 @@ record_pending_update() {
     '.update = {$kind, $after, released: $cancelling}'
 }
 
-# Prints etcd's record of the last database update that these scripts sent, or nothing if that update has no API task.
+# Prints etcd's record of the last database update that these scripts sent, or nothing if the API has no task for it.
 # Adds the task's id and one of these outcomes:
 #   running, completed   the update does not have to be sent again
-#   failed               the update failed, or --cancel-task is about to cancel it. An update that was itself sent with
-#                        --cancel-task is left to run
+#   failed               the update has failed, or is running and --cancel-task is about to cancel it. If the update was
+#                        itself sent with --cancel-task, it is not cancelled, and counts as running
+#   superseded           the update has failed, and somebody else has updated the database since
 #   superseded           the update failed, and somebody else has updated the database since
 get_last_database_update() {
   local database="$1"
@@ -98,8 +99,8 @@ get_last_database_update() {
       --argjson is_superseded "${is_superseded}" --argjson cancelling "${cancelling}"
 }
 
-# If an earlier run has sent the same database update, prints the id of that update's task. A failed task is ignored.
-# The current spec shows what the earlier run has sent, because the API stores a spec as soon as it accepts the request.
+# Prints the task id of this database update if an earlier run has already sent it, unless that task has failed. To tell
+# whether the update is the same, compares it with the current spec: the API stores a spec as soon as it accepts it.
 find_update_to_resume() {
   local database="$1" kind="$2"
   local directory="${SHARED_SCRATCH}/databases/${database}"
@@ -109,9 +110,9 @@ find_update_to_resume() {
     "${directory}/request.json" "${directory}/${kind}.json"
 }
 
-# Cancels a database's unfinished tasks. A task that is waiting for a lost host would otherwise resume on that host's
-# replacement. A cancellation also waits for the lost host, which would leave the database busy. So the database is
-# marked as failed, because a failed database accepts new operations.
+# Cancels a database's unfinished tasks. Otherwise a task that is waiting for a lost host would resume on that host's
+# replacement. Then marks the database as failed, so that it accepts new operations. It would stay busy without that,
+# because the cancellation itself waits for the lost host.
 cancel_stuck_tasks() {
   local database="$1"
   local tasks task

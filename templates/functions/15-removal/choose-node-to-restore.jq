@@ -1,7 +1,7 @@
-# Chooses the node from whose backups $database will be restored. Reads the database's API request and its tasks, and
-# prints {request, source_node}. The source is the node with the latest backup, or else the first node with a
-# repository. A backup task names only an instance, so its node is taken from the instance id, which begins with
-# DATABASE-NODE.
+# Chooses the node from whose backups $database will be restored: the node with the latest backup, or else
+# the first node with a repository. Reads the database's API request and its tasks. Prints {request,
+# source_node}. A backup task names an instance, not a node. The node is read from the instance id, which
+# begins with DATABASE-NODE.
 input as $request
 | [$request.spec | .backup_config as $inherited
   | .nodes[] | select((.backup_config // $inherited).repositories[0]).name] as $candidates

@@ -1,5 +1,5 @@
-# Collects the input for planning the removal of hosts from database $id (see jq_plan_removal). Reads the database's
-# current spec as an API request, and adds the hosts to remove and the operator's options.
+# Builds the input for jq_plan_removal, which plans the removal of hosts from database $id. Reads an API
+# request that has the database's current spec. Adds the hosts to remove, and the operator's options.
 def is_named($option): $id | IN($option / "," | .[]);
 
 {$id, $api, request: ., hosts: ($hosts / ","), $rebuilt, is_cancelling: is_named($cancelling),

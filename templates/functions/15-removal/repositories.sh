@@ -6,7 +6,7 @@ has_backup_repository() {
   is_true '.spec | any(., .nodes[]; .backup_config.repositories[0])' "${directory}/request.json"
 }
 
-# Exits if all nodes use the same backup repositories, and this host can reach none of them.
+# Exits if this host can reach none of a database's backup repositories. Tests only repositories that all nodes share.
 require_reachable_repository() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"
@@ -22,9 +22,9 @@ require_reachable_repository() {
     'mount that directory or correct the network, then run this script again'
 }
 
-# Prints the number and location of each backup repository that this host cannot reach. Tests only repositories that all
-# nodes share. Also skips those that this host does not use, because only the database's own hosts need access. The test
-# covers only the directory or the TCP port, because pgBackRest itself runs inside an instance.
+# Prints the number and location of each backup repository that this host cannot reach. Tests a repository only if all
+# nodes share it and this host uses it, since only the database's own hosts need access. The test merely looks for the
+# directory or connects to the TCP port, because pgBackRest itself runs inside an instance.
 list_unreachable_backup_repositories() {
   local database="$1" request_file="$2"
   local request places number place

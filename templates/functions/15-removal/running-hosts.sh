@@ -4,11 +4,11 @@
 # has booted with its disk. Its Postgres may then be running, with commits that no other node has.
 # Rule: if the host's old machine is seen running, the operator must confirm that its instances are to be dropped
 # anyway. That is done at the prompt or with --remove-running.
-# Reason: --replace declares that the disk is lost, but a running old machine proves that the disk still exists. An
-# answer from the host's address shows nothing, because the replacement may already have that address.
+# Reason: --replace declares that the disk is lost, but a running old machine proves that the disk still exists. A mere
+# answer at the host's address is no such proof, because the replacement machine may already have that address.
 
-# Exits unless the old machine of each host appears to be off, if that host has database instances to drop.
-# At a terminal the check is skipped, because report_lost_hosts_still_up puts a warning into the confirmation prompt.
+# Exits unless the old machine of each host with database instances appears to be off. Skips this check at a terminal,
+# where the operator decides instead: report_lost_hosts_still_up adds a warning to the confirmation prompt.
 require_old_machines_off() {
   local hosts="$1"
   local signs host sign
@@ -20,8 +20,8 @@ require_old_machines_off() {
     "if it has its disk, run bash recover.sh there instead of removing it. If you really want to drop its instances, add --remove-running ${host}"
 }
 
-# Prints a host and the evidence that its old machine is running, if the host has database instances. Prints nothing for
-# a host that is expected to be running:
+# Prints HOST EVIDENCE if a host has database instances and its old machine is running. Skips the two kinds of host that
+# are expected to be running:
 #   - a host that --remove-running names
 #   - a server that returns after a loss of quorum, if the inventory says to remove and rejoin it (`rejoin: guide`)
 describe_unconfirmed_running_host() {
@@ -57,13 +57,14 @@ report_lost_hosts_still_up() {
   done <<<"${signs}"
 }
 
-# Prints HOST KIND EVIDENCE if a host that was declared lost appears to be running: see find_evidence_host_is_up.
+# If a host that was declared lost appears to be running, prints its name and the output of find_evidence_host_is_up.
 describe_lost_host_if_up() {
   local host="$1"
   if is_registered "${host}"; then printf '%s ' "${host}" && find_evidence_host_is_up "${host}"; fi
 }
 
-# Prints `old-machine` or `some-machine` and the evidence for it, or nothing if no machine answers for the host.
+# Checks whether a lost host is up. Prints `old-machine EVIDENCE` if its original machine is running, or `some-machine
+# EVIDENCE` if the machine at its address could also be the replacement. Prints nothing if no machine answers.
 find_evidence_host_is_up() {
   local host="$1"
   local sign address url

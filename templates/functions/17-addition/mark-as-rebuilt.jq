@@ -1,6 +1,6 @@
-# Adds a placeholder for a newly copied node to the nodes' saved metadata. Prints nothing if that node has an entry. A
-# node counts as rebuilt if its Postgres system identifier differs from the saved one. So the placeholder gets the
-# identifier "unknown". The source node gets an entry with its real identifier, because saved metadata is ignored unless
-# at least one node's identifier matches.
+# Marks a newly copied node as rebuilt, and prints the nodes' updated saved metadata. Prints nothing if the
+# node already has saved metadata. A node counts as rebuilt if its Postgres system identifier differs from
+# the saved one, so this saves the identifier "unknown" for it. It also saves the source node's real
+# identifier, because the scripts ignore saved metadata unless at least one node's identifier matches.
 .metadata[.rebuilt].source as $source | select($source and .saved_metadata[.rebuilt] == null)
 | {($source): (.metadata[$source] | {system})} + .saved_metadata + {(.rebuilt): {system: "unknown"}}

@@ -25,7 +25,7 @@ end_rehearsal_report() {
   fi
 }
 
-# Removes the old report first, so that a full disk cannot leave an earlier success in place.
+# Writes the rehearsal report. Removes the old one first, so that a full disk cannot leave an earlier success in place.
 write_rehearsal_report() {
   local result="$1" ended="$2" errors="${3:-}"
   run rm -f -- plan-recovery/rehearsal-report.txt

@@ -15,8 +15,8 @@ start_saving_node_metadata() {
 has_node_metadata_changed() { [[ -e "${SCRATCH}/databases/all/changed-metadata" ]]; }
 
 # Takes the backup again, to include database metadata (replication sets and sequences) that has just changed in etcd.
-# If that fails, the first archive is still valid, and is kept.
-# The backup runs as a background job, because bash would ignore `set -e` if the backup ran inside the `if` condition.
+# If the second backup fails, keeps the first, which is still valid.
+# The backup is a background job so that `set -e` applies to it. Bash ignores `set -e` inside an `if` condition.
 repeat_backup() {
   {
     create_backup "$@"

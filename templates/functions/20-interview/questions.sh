@@ -59,8 +59,8 @@ list_unreachable_hosts() {
 }
 
 # Asks whether each unreachable host will return, be replaced, or be retired (removed without a replacement). Skips
-# hosts that the inventory declares destroyed. That declaration applies only to a loss of quorum, so while there is
-# quorum, a voting member is never skipped.
+# hosts that the inventory declares destroyed. While the cluster has quorum, still asks about every voting member,
+# because the inventory's declaration applies only to a loss of quorum.
 ask_about_lost_hosts() {
   local silent="$1" reattachable="$2" voters="${3:-}"
   local host decision earlier groups group hosts answers answer

@@ -1,6 +1,7 @@
 # Builds the JSON object of facts about the cluster from which the restore plan is derived. describe_restore_plan_facts
 # passes most facts as arguments, and the rest as JSON objects on standard input.
 def lines: split("\n")[] | select(. != "");
+# Converts a string of digits to a number, and any other string to null.
 def number: [select(test("^[0-9]+$")) | tonumber][0];
 
 [$hosts | lines | split(" ")] as $rows

@@ -86,16 +86,16 @@ start_client_service() {
   run docker_retry service scale --detach "${service}=1"
 }
 
-# Moves a client host's Control Plane service to a new Swarm node. If no registry serves the image, the node must
-# already have the image. A manager cannot see another node's images, so this assumes:
-# - A host that the Control Plane still lists has its old disk, and so has the image with its digest.
-# - A new machine has at most an image from `docker load`, without a digest. So its service must use the tag alone.
+# Moves a client host's Control Plane service to a new Swarm node. Without a registry, the service can start only from
+# an image that the node already has. A manager cannot list another node's images, so this function assumes:
+# - If the Control Plane still lists the host, it has its old disk. The service can go on naming the image by digest.
+# - Otherwise the machine is new. `docker load` gives an image no digest, so the service must name the image by tag.
 # The placement constraint is changed last, because a rerun takes the new constraint as proof that the move is complete.
 move_client_service() {
   local service="$1" node="$2" host="$3"
   local old_node image advice
-  # The operator must confirm that the old Swarm node is removed. The preflight checks may not have asked for that,
-  # because the new node had not joined yet, or because Docker did not answer.
+  # Have the operator confirm the removal of the old Swarm node. The preflight checks ask too, but only if the new node
+  # has joined by then and Docker answers.
   old_node=$(get_pinned_node "${service}")
   if [[ -n "${old_node}" && "${old_node}" != "${node}" ]]; then announce_swarm_node_replacement "${host}"; fi
   image=$(get_service_image "${service}")
@@ -133,8 +133,8 @@ has_replacement_swarm_node() {
   [[ -n "${pinned}" && "${state}" == 'ready as '* && "${state##* }" != "${pinned}" ]]
 }
 
-# Prints a phrase for an error message if a host's old Swarm node is ready, which shows that its original machine is up.
-# Fails if the node is not ready.
+# Succeeds if the Swarm lists a host's old node as ready, which shows that the host's original machine is up. Prints
+# that evidence as a phrase for an error message.
 describe_if_swarm_node_ready() {
   local host="$1"
   local state

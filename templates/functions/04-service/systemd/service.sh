@@ -17,7 +17,7 @@ get_start_command() {
 
 # Exits unless systemd can load the Control Plane's unit, its configuration matches the inventory, and the Postgres
 # packages are installed.
-# The argument is the data directory or an extracted backup. On a new machine, the backup's configuration is checked.
+# The argument is the data directory or, on a new machine, an extracted backup, whose configuration is then checked.
 require_service_matches_inventory() {
   local credentials_dir="$1"
   local load_state
@@ -81,8 +81,8 @@ start_service() {
 # Stops the Control Plane of a server that has come back after the recovery.
 stop_returning_service() { stop_service; }
 
-# Starts the Control Plane of a server that has come back after the recovery. Leaves the API's state in LAST_STATE. A
-# temporary drop-in forces etcd server mode, until the Control Plane has joined and saves that mode itself.
+# Starts the Control Plane of a server that has come back after the recovery, and sets LAST_STATE to its API's state. A
+# temporary drop-in makes it run as an etcd server. Once it has joined, the Control Plane remembers that mode itself.
 start_returning_service() {
   write_drop_in plan-recovery-server-mode.conf <<END
 [Service]

@@ -6,7 +6,7 @@ get_unit_property() {
   systemctl show --property="${name}" --value "${SERVICE}"
 }
 
-# Writes standard input to a file in the unit's drop-in directory. It is under /etc, so it survives a reboot.
+# Writes standard input to a drop-in file of the Control Plane's unit. The file is under /etc, to survive a reboot.
 write_drop_in() {
   local name="$1"
   local path="/etc/systemd/system/${SERVICE}.d/${name}"

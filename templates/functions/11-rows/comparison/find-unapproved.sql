@@ -1,6 +1,7 @@
--- A repair can destroy the only copy of a row, and no script can know which version the application needs. So every
--- change needs the operator's approval, with one exception. A newly copied node that is still closed to clients is made
--- equal to its source node without approval. Nobody can have relied on the closed node's rows yet.
+-- Decides which row changes of a repair need the operator's approval. Nearly all do: a repair can destroy
+-- the only copy of a row, and no script can know which version the application needs. The one exception is
+-- making a newly copied node equal to its source node, while the new node is still closed to clients.
+-- Nobody can have relied on a closed node's rows yet.
 --
 -- `find_unapproved` is the only definition of that rule. change-nodes.sql enforces it before each commit, and
 -- offer-choices.sql uses it to find out what the operator still has to approve.
@@ -18,8 +19,8 @@ CREATE FUNCTION pg_temp.list_closed_copies() RETURNS TABLE (node text, source te
 CREATE FUNCTION pg_temp.classify_change(old_row jsonb, new_row jsonb) RETURNS text LANGUAGE sql IMMUTABLE
 RETURN CASE WHEN old_row IS NULL THEN 'insert' WHEN new_row IS NULL THEN 'delete' ELSE 'update' END;
 
--- Finds the planned row changes that the operator has not approved. Returns each change's node and `subject`. The
--- subject is what needs approval: either 'the proposal', which means the whole proposed repair, or a table's name.
+-- Lists planned row changes that the operator has not approved. Returns each change's node and `subject`.
+-- A subject is what the operator approves: a named table, or 'the proposal' (the proposed repair).
 CREATE FUNCTION pg_temp.find_unapproved() RETURNS TABLE (subject text, node text) LANGUAGE plpgsql AS $$
 BEGIN
   RETURN QUERY
@@ -32,7 +33,7 @@ BEGIN
       WHERE (a.subject, a.node, a.name, a.source, a.kind)
           = (c.subject, c.node, c.name, c.source, pg_temp.classify_change(c.old_row, c.new_row))
         AND a.key IS NULL)
-    -- If the application has since deleted an inserted row, the approval of the insert also covers deleting it.
+    -- The application may delete a row that this repair inserts. The approval covers that delete too.
     AND NOT (c.reason = 'deleted during this repair' AND EXISTS (
       SELECT FROM approved AS a
       WHERE (a.subject, a.node, a.name, a.source, a.kind) = (c.subject, c.node, c.name, c.source, 'insert')))

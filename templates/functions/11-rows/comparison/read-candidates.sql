@@ -1,6 +1,6 @@
--- The table scan finds the "candidates": the keys whose rows seem to differ between nodes. Some rows differ only
--- because a change was still replicating. So each candidate is read twice on every node. The first reading uses a
--- snapshot, which contains only whole commits. The second reading follows once all nodes have caught up.
+-- Rereads the "candidates": the rows that seemed to differ between nodes during the table scan. Some of
+-- them differed only because a change was still replicating. So each is read twice on every node: first in
+-- a snapshot, which contains only whole commits, and again once all nodes have caught up.
 --
 -- Defines `reread_differing_rows`, which stores both versions in `readings`.
 -- Writes: temporary tables
@@ -29,12 +29,12 @@ BEGIN
   UPDATE plan_comparison.state SET read_at = (SELECT min(at) FROM cutoffs);
 END $$;
 
--- Whether a commit was made no later than the snapshot on its origin node.
+-- Whether a commit, made on node `origin` at time `at`, is no newer than that node's snapshot in `cutoffs`.
 CREATE FUNCTION pg_temp.is_before_cutoff(origin oid, at timestamptz) RETURNS boolean LANGUAGE sql
 RETURN NOT EXISTS (SELECT FROM cutoffs WHERE id = $1 AND cutoffs.at < $2);
 
--- Returns the time of the first commit that any node has missed, or null. A commit also counts as missed if Spock
--- discarded it during this incident because of a broken connection.
+-- Returns the time of the first commit that any node has missed, or null. This includes valid commits that
+-- Spock has discarded during this incident because its connection broke in mid-transaction.
 CREATE FUNCTION pg_temp.find_first_missed_commit() RETURNS timestamptz LANGUAGE sql AS $$
   SELECT least(
     (SELECT min(at) FROM plan_comparison.evidence WHERE kind = 'written'),
@@ -44,10 +44,10 @@ CREATE FUNCTION pg_temp.find_first_missed_commit() RETURNS timestamptz LANGUAGE 
       pg_temp.query(node, format('SELECT pg_temp.find_first_needless_discard(%L)', recent_from)) AS (at timestamptz)
       WHERE NOT is_accepting)) $$;
 
--- Reads Spock's log of discarded transactions, and adds their rows to the comparison. A node that lacks a row
--- discards every transaction that updates the row. So transactions discarded since the first missed commit count as
--- missed too. Rows whose changes were discarded during this comparison are always added, because the table scan may
--- have read them too early.
+-- Reads Spock's log of discarded transactions. Adds the rows of these transactions to the comparison:
+--   - those discarded since the first missed commit, because a node that lacks a row discards every
+--     transaction that updates that row
+--   - those discarded during this comparison, because the table scan may have read their rows too early
 CREATE FUNCTION pg_temp.read_discards() RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
   since timestamptz := pg_temp.find_first_missed_commit();
@@ -92,7 +92,7 @@ CREATE FUNCTION pg_temp.stage_keys(connection text, source regclass, wanted text
     'SELECT key, NULL AS old_row, NULL AS new_row, 1 AS copies, NULL AS xid FROM %s WHERE name = %L',
     source, wanted)) $$;
 
--- Reads one node's version of a table's seemingly differing rows into the table `readings`.
+-- Reads from node `n` the rows of table `wanted` that seemed to differ, and stores them in `readings`.
 CREATE FUNCTION pg_temp.read_differing_rows(wanted text, n nodes, connection text, is_later boolean) RETURNS void
 LANGUAGE plpgsql AS $$
 DECLARE needs_stored_key boolean := NOT is_later AND EXISTS (

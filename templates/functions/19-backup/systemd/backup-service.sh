@@ -7,7 +7,8 @@ list_service_files() {
   list_tls_files
 }
 
-# Prints the installed pgEdge packages and their versions as JSON, because a new machine needs the same packages.
+# Prints the installed pgEdge packages and their versions as JSON. A backup saves them, so that a new machine can be
+# given the same packages.
 describe_service() {
   local packages
   if ! packages=$(get_installed_packages); then

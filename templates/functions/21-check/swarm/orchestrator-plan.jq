@@ -1,9 +1,13 @@
 # The part of a restore plan that depends on what happens to the Swarm.
 
+# Whether phase 1 restarts this host's database containers, as forcing or replacing the Swarm cluster does.
 def restarts_instances: .orchestrator.action | IN("force", "replace");
+# Whether the Swarm is kept as it is, so that no database container restarts.
 def keeps_instances_running: .orchestrator.action == "keep";
+# The effect that the restore plan lists for a surviving client host.
 def client_restart_kind: "restarts-in-phase-4";
 
+# Returns {STEP: whether to run it} for the steps of a restore that are specific to Swarm.
 def orchestrator_steps:
   .orchestrator.action as $action
   | {"stage-data": (.source != "restored"),
@@ -12,6 +16,7 @@ def orchestrator_steps:
     "leave-swarm": ($action == "replace"),
     "create-swarm": ($action | IN("replace", "create"))};
 
+# Describes to the operator what the restore will do to the Swarm.
 def orchestrator_effects:
   .host as $host | .orchestrator.action as $action
   | {subject: "Swarm"} + if $action == "force" then
