@@ -29,8 +29,8 @@ const sqlDefinition = /^IFS= read -rd '' (SQL_\w+) <<'SQL'/u;
 const outlines = new Map<string, Outline>();
 
 /**
- * Returns the simplified syntax tree of a piece of bash. For a cached function, the offsets refer to the file in which
- * that function was first parsed.
+ * Returns the simplified syntax tree of a piece of bash. If the code is a function that has been parsed before, the
+ * tree comes from a cache. Its character offsets then count from the start of the earlier file, not of `code`.
  */
 export function getOutline(code: string): readonly Outline[] {
   const known = outlines.get(code);
@@ -88,7 +88,7 @@ function collectReferences(outline: readonly Outline[], code: string): Reference
   for (const node of flatten(outline)) {
     if (node.kind === 'word') for (const name of listReferencedNames(node.text)) words.add(name);
   }
-  // Scripts always write ${NAME}, except in arithmetic.
+  // Find variables by searching for ${NAME} and ((...)). That is enough, because our scripts never write a bare $NAME.
   const expansions = code.replace(/^\s*#.*$/gmu, '').match(/\$\{[#!]?\w+|\(\(.*\)\)/gu) ?? [];
   return {
     words,

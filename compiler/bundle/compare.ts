@@ -67,8 +67,8 @@ export function compareBundle(
 }
 
 /**
- * Whether a file of the bundle differs only because the inventory has been reformatted. That affects inventory.json and
- * its checksums.
+ * Whether a file of the bundle differs only because the inventory has been reformatted. Reformatting changes the
+ * bundle's copy of inventory.json, and with it the checksums in SHA256SUMS and bundle.lock.
  */
 function differsOnlyInFormatting(path: string, text: string, found: Buffer): boolean {
   if (path === manifestName || path === lockName) {

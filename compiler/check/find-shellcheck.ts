@@ -32,7 +32,7 @@ const minVersion = [0, 8] as const;
 const startLimit = 30_000;
 
 export interface DownloadOptions {
-  /** Whether to wait for a slow download. */
+  /** Whether the caller cannot do without ShellCheck. If so, a download is always tried, and may take a minute. */
   readonly isRequired?: boolean;
   /** Tells the user about the download before it starts. */
   readonly announce?: ((line: string) => void) | undefined;

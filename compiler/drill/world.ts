@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { shell } from '../io/process.ts';
 
 export interface Connection {
-  /** The path at which this process can read the simulation's state. This process never writes there. */
+  /** The directory that holds the simulation's state. It is only read through this path; writes use `command`. */
   readonly root: string;
   /**
    * A command prefix that runs a program in the simulation's namespaces, outside any simulated host. It also sets the

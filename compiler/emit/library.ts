@@ -34,8 +34,8 @@ export function loadLibraryModules(): readonly LibraryModule[] {
 }
 
 /**
- * Loads the functions that only triage.sh and watch.sh use. Each library folder has a numbered heading in a script, and
- * the argument `number` is the number for these functions' heading.
+ * Returns the bash functions that only triage.sh and watch.sh use, under a heading. The headings in a script are
+ * numbered, and this one gets `number`.
  */
 export function loadMonitoringFunctions(number: number): string {
   const paths = ['triage', 'watch']

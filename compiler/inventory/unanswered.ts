@@ -1,5 +1,5 @@
-// Ignores unanswered `??` placeholders that `plan init` has written for optional keys. This keeps users' automation
-// working when a later release adds an optional placeholder, which that automation would not fill in.
+// Treats an optional setting as unset if it still has the `??` placeholder that `plan init` wrote. A later release may
+// add such a placeholder. A user's script that fills in only the older ones must keep working.
 
 import { createDiagnostic, type Diagnostic } from '../diagnostics/diagnostic.ts';
 import { asRecord } from '../io/json.ts';

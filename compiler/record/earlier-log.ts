@@ -100,7 +100,7 @@ function convertRunToTimelineEntries(
  */
 function splitIntoScriptRuns(text: string) {
   const runs: LoggedRun[] = [];
-  /** The messages of recover.sh itself, which belong to no run. */
+  /** The messages that recover.sh has logged itself, as opposed to those of the scripts that it has run. */
   const outside: Message[] = [];
   const open = new Map<string, LoggedRun>();
   const lines = [...text.matchAll(logLine)];

@@ -25,11 +25,11 @@ import { hostPresence, listChangedValues, type ValueChange } from './values.ts';
 /** A value in plan.json that has changed, and the places in the scripts where it appears. */
 export interface ValueDifference extends ValueChange {
   readonly scripts: readonly string[];
-  /** The names of the scripts' constants that contain the value. */
+  /** The names of the bash constants that contain the changed value. */
   readonly values: readonly string[];
   /** The functions and programs that receive the value as an argument. */
   readonly commands: readonly string[];
-  /** The other places that contain the value: the header, the preflight checks or the last lines. */
+  /** Any other parts of a script that contain the changed value, such as its header or its preflight checks. */
   readonly also: readonly string[];
 }
 
@@ -46,8 +46,8 @@ export interface Change {
 export interface Difference {
   readonly same: boolean;
   /**
-   * The hosts whose scripts are not compared. A bundle that was unpacked from one host's archive lacks the scripts of
-   * all other hosts.
+   * The hosts whose scripts cannot be compared, because one of the two bundles lacks them. That happens if a bundle was
+   * unpacked from the archive for a single host.
    */
   readonly absent: readonly string[];
   /**
@@ -162,9 +162,9 @@ export function diffBundles(old: DiffInput, now: DiffInput): Difference {
 }
 
 /**
- * Returns a function that updates a text from the old bundle with the values that have changed in plan.json. A value,
- * such as a port, may have changed on only some hosts. The function therefore returns one variant of the text for every
- * combination of changes, including the unchanged text.
+ * Returns a function that predicts how a text from the old bundle reads in the new one. It replaces the old values from
+ * plan.json with the new values. It returns several candidates, with each replacement either made or skipped, because
+ * a value such as a port may have changed on only some hosts.
  */
 function createValueUpdater(values: readonly ValueChange[]) {
   return (text: string): readonly string[] => {
@@ -184,8 +184,8 @@ interface ScriptPair {
 }
 
 /**
- * Pairs each new script with its old version, which has the same path or the name that an earlier release used. For an
- * added or removed script, both paths of the pair are the same.
+ * Pairs each script in the new bundle with the same script in the old bundle, even if a release has renamed it. A
+ * script that only one bundle has is paired with its own path.
  */
 function pairOldAndNewScripts(old: DiffInput, now: DiffInput): readonly ScriptPair[] {
   const predecessors = new Map<string, string>();
@@ -223,6 +223,7 @@ function diffNonScriptFiles(old: DiffInput, now: DiffInput): readonly Change[] {
     });
 }
 
+/** Lists the keys that are in at least one of the two maps, sorted. */
 function listKeysOfBoth(a: ReadonlyMap<string, unknown>, b: ReadonlyMap<string, unknown>) {
   return [...new Set([...a.keys(), ...b.keys()])].sort();
 }
@@ -250,7 +251,7 @@ function isCauseOfEdit({ name, before, after }: ValueChange, edit: ScriptEdit): 
   );
 }
 
-/** Whether two bash arrays are the same, except that only `longer` has an entry for the host. */
+/** Whether the bash array `longer` equals the array `shorter` plus an entry for the given host. */
 function differsOnlyByHostEntry(host: string, shorter: string, longer: string): boolean {
   const normalize = (table: string) => table.replace(/(?<=\() +| +(?=\))| (?= )/gu, '');
   const entry = new RegExp(`\\['${host}'\\]=${quotedValue.source}|(?<=[( ])'${host}'`, 'u');
@@ -314,8 +315,8 @@ function diffCode(path: string, old: string | null, now: string | null): readonl
 }
 
 /**
- * Maps the name of each function in a script to its code. The shared runtime gets one entry as a whole, and one for
- * each of its functions.
+ * Maps the name of each function in a script to its code. That includes the functions of the runtime, the framework
+ * code that the scripts share. One more entry holds the runtime's entire text.
  */
 function indexFunctions({ functions, runtime }: ScriptParts): ReadonlyMap<string, string> {
   const byName = new Map([[runtimeName, runtime]]);
@@ -363,6 +364,7 @@ function classifyLines(main: string): LinesByPart {
   return lines;
 }
 
+/** Says whether a line is a preflight check, a step or another command. `scope` is the function that contains it. */
 function classifyLine(scope: string, line: string): keyof LinesByPart {
   if (['preflight', ...earlierPreflightNames].includes(scope)) return 'guards';
   return /^(?:step|begin) /u.test(line) ? 'steps' : 'commands';

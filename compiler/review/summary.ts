@@ -58,8 +58,8 @@ export function selectExampleScripts(
     const all = plan.scripts.filter(
       (script) => script.role === role && (script.host === null || isPresent(script.host)),
     );
-    // Each host has its own copy of some scripts, so prefer a copy that is likely to run. For a script that restores
-    // quorum, that is the recovery host's copy. For a script that rejoins a host, it is any other host's copy.
+    // Some scripts have one copy for each host. As the example, prefer a copy that is likely to run: the recovery
+    // host's copy if the script runs on the recovery host, and otherwise another host's copy.
     const isLikely = ({ host }: Script) =>
       (host === first) === (jobs[role].runsOn === 'recovery host');
     const script = all.find(({ path }) => expected.has(path)) ?? all.find(isLikely) ?? all[0];

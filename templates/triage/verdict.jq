@@ -4,8 +4,8 @@
 def servers_in(states): [.hosts[] | select(.etcd | IN(states)).id];
 def servers: [.hosts[] | select(.mode == "server").id];
 
-# Converts the probe results into the list of servers that quorum-rule.jq takes. A learner's state is "running"
-# even if it reports a leader, because a learner keeps reporting a leader that is gone.
+# Converts the probe results into the servers' states, as input for quorum-rule.jq. An etcd learner counts
+# only as "running", never as "serving", because a learner keeps reporting a leader that is gone.
 def server_states:
   (.data.state | IN("stopped", "copy")) as $has_data
   | [.hosts[].voters[]?] as $voters
@@ -19,31 +19,32 @@ def server_states:
       voters: (.voters | if . == null then null else map(sub("^$"; "(unstarted)")) end)
     });
 
-# Lists the voting members as the servers report them, preferring the report of a member that has a leader.
+# Returns the lists of voting members that the servers report. Servers that have a leader come first.
 def voter_lists:
   if all(.hosts[]; .voters == null) and servers_in("leader") != [] then [servers_in("leader")]
   else server_states | reported_voter_lists end;
+# Lists the voting members that are missing from the inventory.
 def unknown_voters: server_states | list_unknown_voters;
 
-# True if the local etcd does not respond but may be running. Wrong ports in the inventory would make a healthy
-# cluster look unreachable, and that must not be mistaken for quorum loss.
+# True if this host's etcd does not respond, but may be running on other ports than the inventory says. A
+# healthy cluster would then look unreachable, which must not be mistaken for quorum loss.
 def may_run_on_other_ports:
   (.own.etcd | IN("silent", "closed")) and .own.api != "409"
   and (.service_state == "running" or .is_misconfigured or .data.inUse != false
     or (.service_state == null and .data.state == "absent"));
 
-# Lists the servers that have an etcd leader. For each, `outsiders` names those in another cluster.
-# A host counts only if its etcd cluster ID is known. A working API is not enough, because a former server may now
-# be a client host.
-# A member list is ignored if a member has no name. That member is just joining, and could be any server.
+# Lists the servers that have an etcd leader. Each gets `outsiders`: the servers in another cluster.
+# Only a host that reports an etcd cluster ID counts. A working API is not enough, because a former server
+# may now be a client host.
+# A member list with an unnamed member is ignored. That member is still joining, and could be any server.
 def serving_members:
   [.hosts[] | select(.etcd == "leader" and .clusterId)
     | {id, state: "serving", clusterId, voters, members: [.members[].name]}
     | if .members == [] or any(.members[]; IN(null, "")) then .members = null else . end] as $serving
   | $serving | map(. as $own | .outsiders = ($serving | find_other_cluster($own).serving));
 
-# In a split brain, lists the servers of the old cluster. The old cluster still lists the recovery host as a
-# voting member, whereas the restored cluster does not list the servers that have not rejoined.
+# In a split brain, lists the servers of the old cluster. Their member lists give them away: they still
+# include the recovery host. The restored cluster's list, by contrast, omits the old cluster's servers.
 def old_cluster_hosts:
   serving_members as $serving
   | [$serving[] | . as $own

@@ -33,8 +33,8 @@ check_database_failure_tolerance() {
   fi
 }
 
-# Warns about each database in which a lost node could not be rebuilt. The last rehearsal has saved two counts for each
-# database: the blockers, and all problems (the blockers plus mere risks).
+# Warns about each database that could not get a lost node back as a new copy. Reads two counts that the last rehearsal
+# has saved for each database: `blocking` problems prevent a copy, and `all` also includes those that only might.
 check_node_rebuild_blockers() {
   local database blocking all
   if [[ ! -r plan-recovery/obstacles ]]; then return 0; fi

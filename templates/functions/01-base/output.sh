@@ -69,8 +69,8 @@ request_prompt_for_option() {
   add_to_summary "Request: ${flag} ${suggestion}"
 }
 
-# Prints a problem and exits, so that recover.sh asks the operator for the value of a missing option. Returns instead if
-# the option was given, or if recover.sh cannot prompt. The caller must then report the problem as an error.
+# Has recover.sh ask the operator for a missing option: prints the problem, requests the prompt, and exits.
+# Does nothing if the option was given, or if recover.sh cannot prompt. The caller must then report an error itself.
 exit_to_prompt_for_option() {
   local problem="$1" flag="$2" suggestion="$3"
   if ! can_prompt_operator || [[ -n "${OPTIONS["${flag}"]:-}" ]]; then return 0; fi

@@ -1,7 +1,7 @@
-# Ends the background jobs when a script exits. Their subshells are ended too, because a job does not forward signals.
+# Ends a script's background jobs when it exits. Also ends their child processes, because jobs do not forward signals.
 
-# Terminates all background jobs. All their processes are suspended first. Otherwise one of them could start a new
-# process, or report the termination of another as a failure.
+# Terminates all background jobs and their child processes. Every process is suspended first. A running process could
+# otherwise start a new child, or report an error when its child is terminated.
 stop_background_jobs() {
   local running pid frozen
   local -a pids

@@ -21,9 +21,9 @@ assess_quorum_from_probes() {
   IFS=';' read -r QUORUM_VERDICT QUORUM_HOSTS TALLY <<<"${result}"
 }
 
-# Exits unless no server has a leader, and too few voting members can run to elect one. Unreachable servers count as
-# down here, so phase 1 must also have the operator confirm that they are off. The argument is `local` if the recovery
-# restores this host's own etcd data.
+# Exits unless quorum is lost. That means that no server has a leader, and too few voting members can run to elect one.
+# An unreachable server counts as down here, so phase 1 must also have the operator confirm that it is off.
+# The argument is `local` if the recovery restores this host's own etcd data.
 require_quorum_lost() {
   local source="$1"
   local service_state stop_command fix
@@ -45,7 +45,7 @@ require_quorum_lost() {
   # Rarely: no server can report the voting members
   if ! is_one_of running "${STATE_OF[@]}" && ! has_marker_file id; then require_no_client_host_api_up; fi
 
-  # This host cannot vote if its certificate lacks its new address, because the old members then reject it.
+  # If this host's certificate lacks its new address, the other members reject it. So do not count its vote.
   if is_certificate_for_old_address; then STATE_OF["${HOST}"]='moved'; fi
 
   if ! is_one_of "${STATE_OF["${HOST}"]}" running unreachable; then assess_quorum_from_probes; fi
@@ -86,7 +86,7 @@ get_quorum_not_lost_advice() {
 }
 
 # Exits unless etcd has stopped at the former address of every server that has moved.
-# Then probes the given servers, and decides whether quorum is lost. The second argument is the connection timeout.
+# Then probes the given servers, and decides whether quorum is lost. `seconds` is the connection timeout.
 assess_quorum_of_servers() {
   local servers="$1" seconds="${2:-}"
   require_no_etcd_at_old_addresses "${seconds}"

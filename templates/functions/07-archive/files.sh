@@ -102,9 +102,9 @@ install_archived_files() {
   done <<<"${paths}"
 }
 
-# Checks that the API's certificate covers this host's new address. The scripts cannot reissue the certificate, because
-# only the operator's CA can sign it. It is not known which of the TLS files is the server certificate. So the check
-# fails if some file covers the old address and no file covers the new address.
+# Exits if the API's certificate covers this host's old address but not its new one. The operator must then replace it,
+# because only the operator's CA can sign it. Any of the given TLS files could be that certificate, so the check passes
+# as soon as one file covers the new address.
 require_api_cert_for_new_address() {
   local paths="$1"
   local path file outdated=''

@@ -21,11 +21,11 @@ restart_stale_clients() {
   done
 }
 
-# Sets RESTARTS to the hosts whose Control Plane still needs a restart, this host last. The restart policy decides:
-#   - Under every policy, each server that still has its start guard. Swarm cannot remove that mount without a restart.
-#   - Under all-at-once, every host that has not been restarted yet.
-#   - Under rolling, also this host, but only if a server of the old cluster has rejoined.
-# A rolling restart skips a server that joined as a new host, because that server has never seen the old cluster.
+# Sets RESTARTS to the hosts whose Control Plane still needs a restart, with this host last. A server that still has its
+# start guard is always selected, because Swarm needs a restart to remove the guard's mount. The policy adds more hosts:
+#   all-at-once   every host that has not been restarted yet
+#   rolling       this host, but only if a server of the old cluster has rejoined
+# The rolling policy skips a server that has joined as a new host, because that server has never seen the old cluster.
 select_hosts_to_restart() {
   local policy="$1"
   local host saved_delay

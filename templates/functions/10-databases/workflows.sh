@@ -74,7 +74,7 @@ record_cancelled_task_resources() {
   run etcdctl_timed put "${KEY_ROOT}/resource_state/${database}" <<<"${state}"
 }
 
-# Prints a workflow's history since an etcd revision, oldest first. It includes private keys.
+# Prints a workflow's events since an etcd revision, oldest first. Never log the output: it contains private keys.
 list_workflow_events() {
   local workflow="$1" revision="$2"
   local value

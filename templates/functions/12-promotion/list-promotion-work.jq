@@ -1,8 +1,9 @@
-# Lists the work that the promote script can do now. Reads the result of read_etcd_database_state. Prints the
-# held nodes, and the quarantined instances on $host. Also prints a node with an unfinished promotion in two
-# cases:
-#   - the new primary still has to be prepared for writes
-#   - a subscriber still has to be compared with the new primary, and now has a primary itself or has been removed
+# Lists what the promote script can work on now. Reads the result of read_etcd_database_state. Prints:
+#   - each held node
+#   - each quarantined instance on $host
+#   - each node whose new primary still has to be prepared for writes
+#   - each node whose new primary still has to be compared with a subscriber. The subscriber must have a
+#     primary of its own by now, or must have been removed
 . as {$instances, patroni: $keys}
 | def has_primary: $keys["\(.)/leader"] | . and . != "plan-recovery-hold";
 (.holds | keys[]), (.quarantine[] | select(.host == $host).id),

@@ -62,8 +62,8 @@ END
   info "Holding ${scope}: it has no primary until its instances have been compared. Its running instances still serve reads"
 }
 
-# Makes a held node wait for the instances on its fenced hosts too, by clearing its list of fenced hosts. Call this if
-# the old cluster turns out to be running, because those instances may then have newer commits.
+# Clears a hold's list of fenced hosts, so that the promotion waits for the instances on those hosts after all. Call
+# this if the old cluster turns out to be running, because those instances may then have newer commits.
 make_hold_wait_for_fenced_hosts() {
   local scope="$1" decision="$2"
   local record
@@ -130,9 +130,9 @@ list_recorded_promotion_holds() {
   { list_promotion_hold_files && jq -r '.holds | keys[]' <<<"${records}"; } | sort -u | sort -V
 }
 
-# Prints the nodes that are still held, according to etcd. This host's files in plan-recovery/holds/ are normally
-# ignored, because another host may have ended a hold. The exception is a rollback that has stopped instances. The files
-# then list the nodes to hold again when those instances start.
+# Prints the nodes that are still held. Normally only etcd counts, because this host's files in plan-recovery/holds/ are
+# outdated once another host ends a hold. But if a rollback has stopped instances, the nodes in those files are printed
+# too. They must be held again when the instances start.
 list_active_promotion_holds() {
   local records="$1"
   if has_any_file plan-recovery/stopped/*; then

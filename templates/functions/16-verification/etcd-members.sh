@@ -1,11 +1,11 @@
 # Makes sure that every running Patroni knows the etcd members that have joined since the restore.
 #
-# After a restore, the recovery host is etcd's only member. Patroni caches that member list for ten TTLs, and neither a
-# reload nor a new patroni.yaml refreshes it. If the recovery host fails in that time, primaries step down although etcd
-# has quorum.
-# Patroni does refresh the list when its etcd member refuses a connection. So the scripts restart the recovery host's
-# Control Plane, or else wait until the cached list has expired. Patroni does not publish its list. Its member key in
-# etcd shows that it has reconnected after the restart: see leases.sh.
+# Problem: after a restore, the recovery host is etcd's only member. Patroni caches that list for ten times its `ttl`,
+# even across a reload or a new patroni.yaml. If the recovery host fails meanwhile, primaries step down despite quorum.
+# Rule: the scripts restart the recovery host's Control Plane, or else wait until the cached list has expired.
+# Reason: Patroni refreshes the list when the etcd member that it uses refuses a connection.
+# The cached list cannot be read. So the scripts check Patroni's member key in etcd, which shows whether Patroni has
+# reconnected since the restart: see leases.sh.
 
 # Saves etcd's voting members to a file whenever they change. The file's age then shows how long Patroni has had to
 # learn of the new members.
@@ -23,7 +23,7 @@ are_voters_recorded() {
   has_marker_file voters && has_same_items "$(<"${RUN_DIR}/voters")" "${voters}"
 }
 
-# Prints the seconds until every Patroni is sure to know enough etcd members to survive the next failure. The argument
+# Prints how many seconds are left until Patroni's outdated list of etcd members expires, or 0 if that list is no risk.
 # `voters` is the output of list_voting_members. The optional `records` is the output of read_etcd_database_state.
 get_seconds_until_members_are_known() {
   local voters="$1" records="${2:-}"
@@ -40,11 +40,11 @@ get_seconds_until_members_are_known() {
 }
 
 # Succeeds if a running Patroni may know too few etcd members to survive the next failure. After a restore, Patroni
-# knows only the recovery host, which is a risk once etcd has three or more members.
-# Restarting a server's Control Plane also restarts its etcd. Any Patroni connected to that etcd then fetches the
-# current members. So the risk ends after these restarts:
-# - With three or four members, the recovery host. A Patroni connected elsewhere knows two members, which is enough.
-# - With five or more members, every server, because etcd can then survive two failures.
+# knows only the recovery host. That matters once etcd has three members, and so could survive a failure itself.
+# Restarting a server's Control Plane makes each Patroni that is connected to its etcd fetch the current members.
+# - With three or four members, restarting the recovery host is enough. A Patroni that is connected to another server
+#   already knows two members.
+# - With five or more members, every server must have restarted, because etcd can then survive two failures.
 may_patroni_lack_members() {
   local voters="$1"
   local host
@@ -60,8 +60,8 @@ may_patroni_lack_members() {
   return 1
 }
 
-# Succeeds if this host's Control Plane should be restarted, which makes Patroni refresh its cached list of etcd
-# members. A restart and its checks take about a minute. If the cached list expires sooner, waiting is faster.
+# Succeeds if this host's Control Plane should be restarted, so that Patroni refreshes its cached list of etcd members.
+# Fails if that list expires within a minute anyway, because a restart and its checks take about as long.
 should_restart_for_patroni() {
   local voters remaining
   if ((${#VOTERS[@]} > 4)) || ! has_voter_at_former_address; then return 1; fi
@@ -70,9 +70,9 @@ should_restart_for_patroni() {
   ((remaining > 60))
 }
 
-# Succeeds if another voting member still has its address from before the incident. The recovery host's Control Plane is
-# safe to restart only then. During the restart, Patroni falls back on its original etcd addresses, and primaries may
-# step down if none answers.
+# Succeeds if another voting member still has its address from before the incident. Patroni falls back on those old
+# addresses while the recovery host's Control Plane restarts. If none of them answers, primaries may step down, so such
+# a restart is unsafe.
 has_voter_at_former_address() {
   local host
   for host in "${OTHER_SERVERS[@]}"; do

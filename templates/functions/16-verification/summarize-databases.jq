@@ -1,8 +1,8 @@
 # Reads the verification reports of all databases as an array, and prints their statuses for recover.sh's final summary.
 include "natural-order";
 
-def names: map(.id) | unique_names | join(", ");
+def database_names: map(.id) | unique_names | join(", ");
 
-"Databases: " + (group_by(.status) | map("\(if length > 3 then length else names end) \(.[0].status)") | join("; "))
+"Databases: " + (group_by(.status) | map("\(if length > 3 then length else database_names end) \(.[0].status)") | join("; "))
   + if any(.[].findings[]; .is_accepted | not) then ". The table above says what is left" else "" end,
 "Statuses: \(map({(.id): .status}) | add | tojson)"

@@ -15,18 +15,18 @@ def add_hosts($hosts; $record; $chosen; $here):
   | reduce $entries[] as {$host, $nodes, $services} (.;
     .spec.nodes |= add_host($host; $nodes; .name) | .spec.services |= add_host($host; $services; .service_id))
   | [.spec.nodes[].name] as $nodes | ($nodes - $existing) as $new
-  # For each removed host, $record names the node to copy from. Hosts that were removed at different times may name
-  # different nodes. No source is set then, and the operator has to choose with --source-node.
+  # Choose the source node for the new copies. $record suggests one for each removed host. Hosts that
+  # were removed at different times may get different suggestions. The operator must then use --source-node.
   | ([$entries[].source_node | select(. == null or IN($existing[]))] | unique) as $recorded
   | (if $chosen != "" then $chosen elif $existing[1] == null then $existing[0]
     elif $recorded[1] == null then $recorded[0] else null end) as $source
   | (.spec.nodes[] | select(IN(.name; $new[]))) |= (.source_node = $source | del(.restore_config)
-    # Restore the old order of the node's hosts, because the first host gets the primary. The exception is a
-    # database with no instance on this host ($here): this host then comes first, because the scripts' queries
-    # are slow without a local instance.
+    # Put the node's hosts back in their old order, because the first host gets the primary. But if the
+    # database has no instance on this host, put this host first. The scripts' queries are slow without a
+    # local instance.
     | .name as $name | ($preferred + first($entries[].nodes[]? | select(.name == $name).host_ids)) as $order
     | .host_ids |= sort_by(. as $host | $order | index([$host])))
-  # A new node would inherit restore_config, and would be restored from an old backup instead of being copied.
+  # Delete restore_config, or else a new node would be restored from an old backup instead of being copied.
   | if $new != [] then del(.spec.restore_config) else . end
   | reduce ($entries[].services[]? | select(.database_connection.target_nodes)) as $service (.;
     (.spec.services[]? | select(.service_id == $service.service_id).database_connection.target_nodes) |= (

@@ -4,6 +4,7 @@
 # after a rejection by pg_hba.conf. The original port is saved in a comment in pg_hba.conf.
 include "closing-rule";
 
+# The start of the pg_hba.conf comment in which a closed node's original port is saved.
 def port_comment: "# port until plan-recovery closed this node: ";
 
 # Undoes close_node: removes the rule that rejects clients, and restores the node's port.
@@ -12,9 +13,9 @@ def open_node:
     if $port then .port = $port else del(.port) end)
   | (.pg_hba_conf | arrays) |= map(select(. != closing_rule and (startswith(port_comment) | not)));
 
-# Whether a node can move to a random port (port 0) while it is closed to clients. If the spec sets a port for the
-# whole database, the API's validation reads 0 as that port, and may report a duplicate. In that case, the node
-# can move only if no other node shares its host.
+# Whether a node can move to a random port (port 0) while it is closed to clients. If the spec has a
+# database-wide port, the node must be alone on its host. That is because the API validates port 0 as if it
+# were the database-wide port, and may report a clash with another node there.
 def can_use_random_port($spec): (.port // $spec.port // 0) > 0
   and ($spec.port == null
     or (.host_ids[0] as $host | [$spec.nodes[] | select(IN(.host_ids[]; $host))] | length == 1));

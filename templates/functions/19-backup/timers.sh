@@ -1,10 +1,10 @@
-# Installs the systemd timers for backups and rehearsals (restore tests). The units are named after the directory in
-# which the scripts are installed.
+# Installs the systemd timers for backups and rehearsals (restore tests). The timers run installed copies of the
+# scripts. Each unit takes its name from the directory of those copies.
 
 # Exits unless one of /usr/local/lib, /opt and /var/lib is writable.
-# Prints the directory in which to install the scripts. There are several candidates, because /usr is read-only on an
-# immutable operating system. A hardened host may also mount a directory with noexec, where the bundled tools cannot
-# run.
+# Prints the directory in which to install the scripts, under the first of those three that is usable. /usr is read-only
+# on an immutable operating system. And a hardened host may mount a directory with noexec, which would keep the bundled
+# tools from running.
 get_install_directory() {
   local name="$1"
   local parent existing

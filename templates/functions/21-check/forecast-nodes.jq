@@ -1,6 +1,6 @@
-# Predicts for each database node whether it will keep its primary, get a new one, or stay read-only. This is
-# only a forecast. Phase 3 makes the real decision, by the same rule. The function jq_decide_hold chooses the
-# instance to promote.
+# Predicts for each database node whether it will keep its primary, get a new one, or stay read-only. The
+# prediction is not binding. Phase 3 later applies the same rule to decide which nodes to hold, and
+# decide-hold.jq chooses the instance to promote.
 include "natural-order";
 include "orchestrator-plan";
 
@@ -20,8 +20,8 @@ def forecast_node($facts; $promotion; $running; $destroyed):
     elif $awaited == [] then promote("is-promoted")
     elif $leader != "plan-recovery-hold" and $awaited - $promotion.lostHosts == [] then
       promote("is-promoted-if-caught-up")
-    # Only client hosts are absent. The loss of quorum alone can make their Control Plane exit, so their
-    # Postgres may still be running.
+    # All the hosts that the node waits for are client hosts. Their Postgres may still be running, because a
+    # loss of quorum is enough to make their Control Plane exit.
     elif $awaited - [$facts.servers[].id] == $awaited then
       {kind: "is-promoted-if-running", hosts: ($awaited | unique_names)}
     else {kind: "is-held", hosts: ($awaited | unique_names)} end;

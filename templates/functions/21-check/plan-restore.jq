@@ -13,14 +13,14 @@ def servers_to_fence:
   [.servers[] | select(has_flag("moving") or is_unaccounted_for).id]
   + if .source == "backup" then .backup.voters - [.servers[].id] else [] end;
 
-# Whether phase 3 has to invalidate old etcd auth tokens. An instance or a client host that kept running may
-# still use such a token.
+# Whether phase 3 has to invalidate the etcd auth tokens from before the restore. That forces any instance
+# or client host that has kept running to log in to etcd again.
 def must_invalidate_tokens:
   .tokenWindow == "always" or (.tokenWindow == "if-needed"
     and (.clients != [] or survivors != [] or keeps_instances_running or .earlier.invalidatesTokens));
 
-# Whether phase 3 has to run again. An earlier attempt may have decided to keep the existing primaries. If that
-# decision has changed since, those primaries may be outdated, so phase 3 is repeated.
+# Whether phase 3 has to run again. It must if an earlier attempt kept the existing primaries, and the
+# restore plan now decides differently. The primaries that were kept may be outdated.
 def must_repeat_phase_3($promotion):
   .earlier.promotion | .rule == "keep-primaries" and del(.currentRevision) != ($promotion | del(.currentRevision));
 
@@ -41,6 +41,7 @@ def steps($promotion):
     "start-service": true}
   | [to_entries[] | select(.value).key];
 
+# Whether an effect in the restore plan may promote a replica.
 def is_promotion:
   .kind | IN("may-be-promoted", "is-promoted", "is-promoted-if-caught-up", "is-promoted-if-running");
 

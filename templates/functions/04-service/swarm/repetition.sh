@@ -38,7 +38,7 @@ probe_docker_command_effect() {
   esac
 } 2>/dev/null
 
-# Prints the second argument if a Swarm service exists, and the third if it does not. Fails if Docker cannot tell.
+# Checks whether a Swarm service exists, and prints the word `if_present` or `if_absent`. Fails if Docker cannot tell.
 probe_service_existence() {
   local service="$1" if_present="$2" if_absent="$3"
   local error

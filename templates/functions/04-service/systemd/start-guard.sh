@@ -17,7 +17,7 @@ remove_start_guard() {
   remove_drop_in plan-start-guard.sh
 }
 
-# Prints the systemd drop-in that runs the start guard. It avoids ExecCondition, after which systemd would not retry.
+# Prints the systemd drop-in that runs the start guard. It uses ExecStartPre, as a failed ExecCondition is not retried.
 get_start_guard_drop_in() {
   local script="/etc/systemd/system/${SERVICE}.d/plan-start-guard.sh"
   printf '[Service]\nExecStartPre=/bin/bash %s\n' "${script}"
@@ -68,10 +68,10 @@ get_local_cluster_id() {
   printf '%x\n' "${id}"
 }
 
-# Succeeds if another server's cluster was recovered without this host. If that server has the same CA but a different
-# cluster ID, then one of the two clusters was restored. That server's member list shows which: a restored cluster omits
-# the lost hosts, but the old cluster lists every server. Reading the list needs neither quorum nor a password, so it
-# also works from a removed host.
+# Asks another server whether the cluster was recovered without this host. Succeeds if both of these are true:
+# - That server has the same CA but another cluster ID. So one of the two hosts is in a restored cluster.
+# - Its member list lacks this host. So its cluster is the restored one, because the old cluster lists every server.
+# Even a removed host can read that list, because the request needs neither quorum nor a password.
 has_recovered_without() {
   local peer_url="$1" host="$2" cluster_id="$3"
   local response

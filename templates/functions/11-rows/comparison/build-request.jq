@@ -13,10 +13,10 @@ input | . as {$verdict} | input as $addresses | input as $copies | input as $use
   is_total: ($is_requested or $is_accepting or $verdict.is_total or $has_new_notes),
   earlier_gaps: ($verdict.gaps + [.nodes[] | {node, name: null, cause: (
     (select($has_new_notes) | "may lack rows, according to a saved warning"),
-    # Releases up to 0.4 did not save which node lacks rows. So with such a saved result, suspect every node.
+    # A result saved by plan 0.4 or older does not say which node lacks rows. So every node is suspected.
     ($verdict | select(.gaps == null and any(.questions, .accepted; length > 0)) | "has differed from another node in an earlier comparison"))}]),
   approved: ($approved / ","), $used, closing_rule: closing_rule, notes} + ($verdict | {checked, tables, accepted})
-# Shorten long lists, because this JSON must fit into one argument of psql. The table name "*" stands for every
-# compared table.
+# Shorten long lists, because this JSON must fit into one argument of psql. Instead of over 500 tables,
+# compare all tables. In over 200 earlier gaps, replace each table name with "*", which means every table.
 | if (.tables | length) > 500 then .is_total = true | .tables = [] else . end
 | .earlier_gaps |= (if length > 200 then map(.name = (null, (.name | values | "*"))) else . end | unique)

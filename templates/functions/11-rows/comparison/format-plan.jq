@@ -15,10 +15,11 @@ def describe_choice: "    --approve \(.id)   " + if .source == null then
       else "pause the writes, compare the changing rows, and ask again if they differ" end
   else "\(.source) is right: change \(.counts | describe_by_node)"
     + if .is_open_ended then ", and update any other row of it that differs by then (open-ended)" else "" end end;
+# Describes the proposed repair. `.complete` names a node that has missed no commit.
 def describe_proposal: .complete as $complete | .proposal
   | [(select(.is_open_ended) | "give the rows of the missed commits the version of \($complete)"),
     (.open_copies[]? | "make the new node \(.), which is open to clients, match its source node")] | join(", and ");
-# Warns if approving the proposed repair also covers rows that diverge later.
+# Prints a warning if the proposed repair is open-ended: its approval also covers rows that diverge later.
 def explain_open_ended: select(.proposal.is_open_ended)
   | "This choice is open-ended, because Spock may discard more rows before the repair runs. "
     + "Your approval covers those rows too, but only for the nodes, tables and kinds of change shown above";

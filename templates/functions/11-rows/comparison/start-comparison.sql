@@ -1,7 +1,7 @@
--- Starts a comparison: finds out which commits the nodes have missed, and which tables those commits touched. If a
--- comparison with the same input was left unfinished less than a day ago, it is resumed instead. The state of a
--- comparison is kept in these tables, in the database `postgres`:
---   scans        the tables to compare, the progress in each, and why a node has rejected a table's repair
+-- Starts comparing the nodes' rows. Finds out which commits each node has missed, and which tables those
+-- commits changed. An unfinished comparison is resumed instead, if it had the same input and made progress
+-- within the last day. A comparison keeps its state in these tables, in the database `postgres`:
+--   scans        each table to compare, with its progress and any error from its repair
 --   candidates   the keys whose rows seemed to differ
 --   evidence     what the missed commits have done: see read-wal.sql
 --   approvals    the row changes that the operator has approved for one run of the script: see offer-choices.sql
@@ -38,9 +38,9 @@ BEGIN
   SET LOCAL search_path = pg_catalog, pg_temp;
 END $$;
 
--- Reads a node's WAL to find out what certain commits have changed. The argument `holder` names the node. The
--- argument `call` is a function call that selects the commits, by filling that node's table `commits`.
--- `origin_id` is 0 for the node's own commits.
+-- Reads the WAL of the node `holder`, to find out what some of its commits have changed.
+--   call        an SQL function call that chooses the commits, by filling that node's table `commits`
+--   origin_id   the origin from which the node received the commits, or 0 if it made them itself
 CREATE FUNCTION pg_temp.examine_wal(holder text, origin_id oid, call text)
 RETURNS TABLE (kind text, name text, detail text, at timestamptz) LANGUAGE sql AS $$
   SELECT pg_temp.execute(holder, 'TRUNCATE commits, records');
@@ -74,7 +74,7 @@ BEGIN
   UNION SELECT loss.node, origin, 'doubt', NULL, format('may have made %s discard other transactions, which that node does not log', other.node)
   FROM plan_comparison.losses AS loss, nodes AS other WHERE NOT pg_temp.is_logging_discards(other.node);
 
-  -- A commit that was applied twice does not prove that rows differ, but shows which tables to compare.
+  -- If a node may have applied commits twice, its rows may differ. So compare the tables of those commits.
   INSERT INTO plan_comparison.evidence (node, kind, name)
   SELECT DISTINCT node, CASE kind WHEN 'doubt' THEN 'anything' ELSE 'replayed' END, name
   FROM nodes, pg_temp.examine_wal(node, 0, format('pg_temp.find_repeated_commits(%L, %L)', replayed->>0, replayed->>1))

@@ -36,8 +36,8 @@ BEGIN
     pg_temp.query(c, format('SELECT pg_temp.find_earliest_unseen_commit(%L)', snapshots->>c)) AS (at timestamptz);
 END $$;
 
--- Lists the keys of the rows that have been overwritten on every node since they were first seen to differ. Such a
--- row no longer differs, provided that an update replicates the whole row. Tables with partial updates are skipped.
+-- Lists the keys of the rows that differed, but have since been overwritten on every node. Such rows are
+-- equal again. That holds only if an update replicates the whole row, so other tables are left out.
 CREATE FUNCTION pg_temp.list_overwritten_keys() RETURNS TABLE (name text, key text) LANGUAGE sql AS $$
   SELECT name, key FROM readings JOIN tables USING (name) WHERE has_whole_updates GROUP BY name, key
   HAVING count(*) FILTER (WHERE is_later) = (SELECT count(*) FROM nodes)
