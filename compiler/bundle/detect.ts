@@ -51,8 +51,8 @@ export function inferCompileOptions(directory: string) {
 }
 
 /**
- * A host's archive leaves out the other hosts' files. If the directory was unpacked from such an archive, this maps
- * each omitted file to a host whose archive has it.
+ * Maps each file that is missing from an unpacked host archive to a host whose archive has that file. Such files are
+ * missing by design: a host's archive leaves out the files of the other hosts.
  */
 export function findOmittedScripts(directory: string): ScriptHosts {
   if (!isBundle(directory)) return new Map();

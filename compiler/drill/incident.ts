@@ -18,10 +18,11 @@ export interface Replica {
   /** The host of the node's original primary, followed by the host of its replica. */
   readonly hosts: readonly string[];
   /**
-   * What has happened to the node. The values that need explaining are:
+   * What has happened to the node. Three values need explaining:
    * - `unsent`: the primary commits a row just as it fails, and never sends that row.
-   * - `diverged`: as `unsent`, and the replica then takes over without the row.
-   * - `partition`: as `diverged`, but the primary was only cut off. The surviving servers do not know of the failover.
+   * - `diverged`: the primary fails with an unsent row, and the replica takes over without that row.
+   * - `partition`: the primary is only cut off, and has an unsent row. The replica takes over without that row, and the
+   *   surviving servers do not know of the failover.
    */
   readonly history:
     | 'none'

@@ -33,9 +33,9 @@ const variables = [
 const namespaces = ['--user', '--mount', '--net', '--pid', '--ipc', '--uts'];
 
 /**
- * A command prefix that switches to the user nobody. Without it, a drill that root starts would own the computer's
- * files even inside the sandbox. CAP_SYS_ADMIN is kept only to create the user namespace, and gives no power over the
- * computer afterwards.
+ * A command prefix that runs the sandbox as the user nobody. It is for drills that root starts, which could otherwise
+ * change root's files on the real computer. The prefix keeps CAP_SYS_ADMIN only to create the user namespace. Inside
+ * that namespace, the capability gives no power over the real computer.
  */
 const becomeNobody = [
   'setpriv',

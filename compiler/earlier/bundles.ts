@@ -35,19 +35,19 @@ export function mapOldReleaseScriptsToHosts(plans: Plans): ScriptHosts {
 }
 
 /**
- * Earlier releases wrote a folder for each possible recovery host. This matches the files there that go only to
- * servers: the documents, review.sh and the monitoring files.
+ * Matches the files of an earlier release's bundle that go only to servers: the documents, review.sh and the monitoring
+ * files. The capture group is the file's folder, which is named after a possible recovery host.
  */
 const planDocument =
   /^([^/]+)\/(?:REVIEW\.md|RUNBOOK\.html|inventory\.json|review\.sh|before\/(?:watch\.sh|alerts\.yml))$/u;
 
 /**
- * Maps each file in a bundle of an earlier release to the archives that contain it. That bundle's own review.sh applies
- * the same rule.
+ * Maps each file in a bundle of an earlier release to the archives that contain the file. The result must agree with
+ * the review.sh in that bundle, which makes the same decision.
  */
 export function mapOldReleaseFilesToArchives(paths: readonly string[], scripts: ScriptHosts) {
-  // A bundle without REVIEW.html is from a release that expects every document on every host, so nothing but scripts
-  // may be left out.
+  // Only releases that write REVIEW.html divide the documents among the archives. Older releases expect every document
+  // on every host.
   const isDivided = paths.includes('REVIEW.html');
   const getArchivesForFile = (path: string) => {
     const host = scripts.get(path);

@@ -41,7 +41,7 @@ export function addFileHeading(path: string, bash: string): string {
 /** Parses the heading of a module (a folder of templates/functions/) in a generated script. */
 export function readModuleHeading(text: string) {
   const [, number = '0', title = ''] = /^# ==== (\d+)\. (.*) =+$/mu.exec(text) ?? [];
-  // Keep only the introduction. The lists of variables and stored state that follow it differ between scripts.
+  // Keep only the heading's introduction. Drop its "Sets:" and "State in" lists, because they differ between scripts.
   const [introduction = ''] = text
     .replace(/^.*\n/u, '')
     .replace(/^# ?/gmu, '')

@@ -229,8 +229,8 @@ function completeInventory(
     recovery: {
       ...asked,
       revisionBump: bump === 'none' ? null : bump,
-      // The field `because` is the reason for choosing the recovery host. Keep it only if plan.json will store it too,
-      // because it must be possible to rebuild the inventory from plan.json.
+      // The field `because` explains the choice of recovery host. Drop it wherever plan.json drops it, so that an
+      // inventory rebuilt from plan.json equals this one.
       ...(because === null || because === namedBecause || asked.host === null ? {} : { because }),
     },
   };
@@ -464,7 +464,10 @@ function listLiterals(branch: readonly Issue[]): readonly string[] {
   );
 }
 
-/** Whether a value has the right type for one branch of a zod union, judging by that branch's error `inner`. */
+/**
+ * Tells from a zod error whether a value has the type that one branch of a union expects. `inner` is one of that
+ * branch's errors. An error about a nested field or a range, for example, shows that the type itself was right.
+ */
 function matchesBranchType(inner: Issue, value: unknown): boolean {
   if (inner.path.length > 0) return true;
   if (inner.code === 'invalid_type') return typeof value === 'number' && inner.expected === 'int';

@@ -30,8 +30,8 @@ const sharedText =
 const smallestShared = 2048;
 
 /**
- * Returns a function that compresses one file for a tar archive. It compresses text that several scripts share only
- * once.
+ * Returns a function that compresses one file for a tar archive. That function caches the compressed form of any text
+ * that several scripts share, so such text is compressed only once.
  */
 export function createCompressor(): (entry: Entry) => CompressedEntry {
   const compressShared = memoize((text) => compress(Buffer.from(text, 'latin1')));

@@ -6,11 +6,13 @@
 
 def comma_list: join(", ");
 def plural($noun): "\(.) \($noun)\(if . == 1 then "" else "s" end)";
+# Formats a number of seconds, such as "3 hours".
 def duration:
   if . < 100 then plural("second")
   elif . < 6000 then . / 60 | round | plural("minute")
   elif . < 200000 then . / 3600 | round | plural("hour")
   else . / 86400 | round | plural("day") end;
+# Converts an ISO 8601 time to epoch seconds, or to null if it is invalid.
 def epoch: fromdateiso8601? // null;
 def format_time: if . == null then "unknown" else sub("T"; " ") | sub("Z$"; " UTC") end;
 # Describes how new a host's etcd data is, as "revision N, raft index N".
@@ -23,6 +25,7 @@ def is_evidence:
   type == "object" and .format == "evidence/1" and all(.host, .cluster, .time; type == "string")
   and (.time | epoch) != null and (.hosts | type) == "object";
 
+# Marks an input file with a `problem` if it is not a triage report.
 def validate_file:
   if .problem != null or (.evidence | is_evidence) then .
   else {file, problem: "not the output of triage.sh --json (format evidence/1)"} end;
@@ -36,14 +39,15 @@ def own_observation: {state: "unread"} + (.data // {}) + {host, etcd: .hosts[.ho
 def peer_observations:
   . as $report | .hosts | to_entries[] | select(.value.mode == "server" and .key != $report.host)
   | .value + {state: "seen", host: .key} + ($report | observer_and_time);
+# Picks the newest observation. In a tie, prefers one that saw an etcd leader.
 def latest: sort_by(.at, .etcd == "leader") | last;
 
 # Lists the server hosts in inventory order.
 def server_ids:
   reduce (.[].hosts | to_entries[] | select(.value.mode == "server") | .key) as $id ([]; . + ([$id] - .));
 
-# Chooses which triage report to trust about a host: the host's own latest report, or else a peer's. triage.sh
-# --deep reads the revision from a copy of the etcd data. That revision stays valid until etcd writes again.
+# Returns the most reliable observation of a host: its own latest report, or else a peer's. A stopped etcd
+# reports no revision. An earlier result of triage.sh --deep is then used, if etcd has not written since.
 def summarize_host($id; $reports):
   ([$reports[] | own_observation | select(.host == $id)] | sort_by(.at)) as $own
   | ([$reports[] | peer_observations | select(.host == $id)] | sort_by(.at)) as $remote
@@ -63,6 +67,7 @@ def rank_hosts:
   | map(all(.raftIndex != null) as $comparable | to_entries
       | sort_by(if $comparable then -.value.raftIndex else 0 end, .value.host != $preferred, .key)[].value);
 
+# True if a backup has a known revision and CA, and a good checksum. A raw copy needs no checksum.
 def is_verified: .revision != null and .ca != null and (.kind == "raw" or .checksum == "good");
 def is_damaged: .checksum == "bad" or .kind == "broken";
 

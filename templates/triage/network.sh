@@ -15,9 +15,9 @@ start_network_probes() {
   done
 }
 
-# Prints the state of the port, and ends the probe unless the port is open. A closed port proves that the machine is up.
-# The probe may be killed while it waits. So it first prints `unreachable`, which the real state later overrides. For a
-# host name it first prints `null` (unknown) instead, because the delay might come from DNS.
+# Prints a port's state, and ends this probe if the port is not open. Even `closed` is useful: the machine is up.
+# A provisional state is printed first, in case the probe is killed while it waits. That state is `unreachable` for an
+# IP address. For a host name it is `null` (unknown), because the delay might come from DNS.
 require_open_port() {
   local url="$1" authority="${1#*://}"
   local port

@@ -13,8 +13,8 @@ start_probe() {
   AWAITED_PROBES+=("$!")
 }
 
-# Marks the most recently started probe (background check) as optional. An optional probe gets LIMIT seconds, and after
-# that runs only as long as a required probe is still running.
+# Marks the most recently started probe (background check) as optional, so that triage.sh waits at most LIMIT seconds
+# for it. The probe may keep running after that, but only until the last required probe has finished.
 make_probe_optional() { unset 'AWAITED_PROBES[-1]'; }
 
 # Runs a check in the background, for one line of the triage report. If the check succeeds, that line is the argument
@@ -59,6 +59,7 @@ kill_descendants() {
   done
 } 2>/dev/null
 
+# Cleans up when triage.sh exits: kills the running probes, and deletes their temporary files.
 remove_probe_files() {
   disown -a
   kill_descendants "$$"

@@ -1,9 +1,9 @@
-// Follows the calls of a script, and collects the changes that comments declare on the way:
+// Lists the changes that a script can make to a host. It follows the script's function calls, and reads these comments:
 //
 //   # Change: COMMAND (NOTE)         # When: CONDITION
 //   # Irreversible: COMMAND (NOTE)   # Rarely: CONDITION
 //
-// A condition applies to every change that the statement below it leads to.
+// A condition covers the statement below it, including the changes in any function that the statement calls.
 
 import { type BashFunction, parseFunctions } from '../../bash/functions.ts';
 import { type Comment, flatten, type Outline } from '../../bash/syntax.ts';
@@ -102,8 +102,8 @@ export function collectChanges({ main, library, constants }: Source): DeclaredCh
       path.scope.variables.set(node.variable, isKnown ? values.flat() : undefined);
     } else if (node.kind === 'command') {
       recordAssignments(node, path.scope);
-      // Any word can name a function, because functions are passed to helpers such as `step`. The words after a
-      // function's name are that function's arguments.
+      // Treat a function's name as a call wherever it stands in the command, because helpers such as `step` run their
+      // arguments. The words after the name are the arguments of that call.
       for (const [index, { text }] of node.words.entries()) {
         if (!isFunction(text) || takesVariableNames.test(node.words[0]?.text ?? '')) continue;
         const parameters = node.words
@@ -136,9 +136,9 @@ function addDeclaredConditions(path: Path, comments: readonly Comment[]): Path {
 }
 
 /**
- * If the command calls the bash function `step`, records that the following changes belong to a new step. The
- * conditions collected so far decide whether that step runs at all. They are kept apart from the conditions inside the
- * step, because a dry run evaluates only the former.
+ * Starts a new step in the list of changes, if the command calls the bash function `step`. The conditions around that
+ * call decide whether the step runs at all. They are stored apart from the conditions inside the step, because a dry
+ * run evaluates only the conditions around the call.
  */
 function enterStepIfCalled(path: Path, node: Outline, isFunction: Predicate): Path {
   if (node.kind !== 'command' || node.words[0]?.text !== 'step') return path;
@@ -176,8 +176,8 @@ function readDeclaredChanges(
 }
 
 /**
- * Records the values that a command assigns. Only a `local` declaration counts as a known value, because any other
- * assignment may depend on a condition.
+ * Tracks the values of bash variables, so that they can be filled into `# Change:` comments. A `local` declaration
+ * gives a variable a known value. Any other assignment makes the value unknown, because it may depend on a condition.
  */
 function recordAssignments(
   { words, assignments }: Extract<Outline, { kind: 'command' }>,

@@ -94,8 +94,8 @@ function rejectVirtualFilesystemPaths(draft: Draft, report: Reporter): readonly 
 }
 
 /**
- * Rejects a configured path inside a directory that a recovery renames. A snapshot inside etcd/ has its own diagnostic,
- * INV040.
+ * Rejects a configured path inside a directory that a recovery renames, because the path would stop working. A snapshot
+ * inside etcd/ is skipped here, because another rule reports it as INV040.
  */
 function checkPathsSurviveRecovery(draft: Draft, report: Reporter): readonly Diagnostic[] {
   const here = new Set(listRecoveryHostPaths(draft).map(([path]) => path.join('.')));

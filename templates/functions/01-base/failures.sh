@@ -2,7 +2,7 @@
 # prints a value returns an error, and a yes/no function aborts the script. Yes/no functions check the status of every
 # command themselves, because bash disables `set -e` inside a condition.
 
-# Exits after a failed command, as `set -e` would. A subshell only exits, and its parent shell reports the failure.
+# Ends the script after a failed command, as `set -e` would. A subshell exits silently: the main shell prints the error.
 abort() {
   local status="$?"
   if ((status == 0)); then status=1; fi
@@ -38,8 +38,8 @@ exit_after_failed_query() {
     "run this script again${option}, to finish what is left: ${CURRENT_STEP:-the preflight checks and all steps}"
 }
 
-# Installs the error traps in a script that lacks the shared `main` function, such as triage.sh. `die` exits with 70
-# when it is asked for status 1, so the exit trap turns 70 back into 1.
+# Installs the error traps in a script that lacks the shared `main` function, such as triage.sh. The exit trap turns
+# status 70 into 1. `die` uses 70 in place of 1, to tell a parent shell that the error has already been printed.
 install_error_traps() {
   set -E
   shopt -s inherit_errexit
@@ -67,9 +67,9 @@ has_exit_status() {
   ((actual == expected)) || return "${actual}"
 }
 
-# Succeeds if a program has worked, even if its answer was negative, such as "not found". Fails on a malfunction. The
-# first argument is a regular expression for the negative answers. It is matched against "STATUS OUTPUT" in lower case.
-# A system error, such as a full disk, is always a malfunction, even if the program also reports invalid input.
+# Tells a program's answer (even "not found") from a malfunction, and succeeds for an answer. The regex `no` matches the
+# failures that are answers. It is tested on the exit status, a space and the lower-case output. A system error, such as
+# a full disk, is always a malfunction, even if `no` matches too.
 has_valid_answer() {
   local no="$1" status="$2" output="$3"
   if ((status == 0)); then return 0; fi
@@ -93,8 +93,8 @@ is_permission_or_io_error() {
   [[ "${output,,}" =~ ${pattern} ]]
 }
 
-# Exits with the error message of a program that failed unexpectedly. Returns the status instead if the program was
-# killed, timed out or printed nothing. The partial output of such a program is not shown, because it may have secrets.
+# Reports a program's unexpected failure, and exits. If the program was killed, timed out or printed nothing, this only
+# returns the program's status. Partial output is never shown, because it may contain secrets.
 report_program_failure() {
   local command="$1" status="$2" output="$3"
   if ((status > 128 || status == 124)) || [[ -z "${output}" ]]; then return "${status}"; fi
@@ -105,8 +105,8 @@ report_program_failure() {
   die 1 "${command} failed: ${output:0:500} (status ${status})" 'correct the cause, then run this script again'
 }
 
-# Reports a program's failure as an error, unless the failure only means "no". The first argument is a regular
-# expression that matches "STATUS OUTPUT" for such a negative answer (see has_valid_answer).
+# Exits with an error if a program has malfunctioned. A failure that is just an answer, such as "not found", is ignored.
+# The regex `no` matches such failures: see has_valid_answer.
 report_if_malfunction() {
   local no="$1" command="$2" status="$3" output="$4"
   has_valid_answer "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
@@ -122,7 +122,7 @@ is_successful() {
   ((status == 0))
 }
 
-# Runs a command and prints its output. Ignores a failure if "STATUS OUTPUT" matches the regex in the first argument.
+# Runs a command and prints its output. Tolerates the failures that match the regex `no`, such as "1 .*not found".
 get_output_allowing_failure() {
   local no="$1" command=("${@:2}")
   local output status=0

@@ -51,8 +51,8 @@ format_lost_host_decisions() {
   echo "${entries}"
 }
 
-# Adds the hosts named by the options --also and --retire to LOST_HOST_ACTION_OF, as permanently lost. A host in --also
-# is to be replaced, unless the operator has already decided to retire it.
+# Adds the permanently lost hosts from the command line to LOST_HOST_ACTION_OF. --retire lists hosts to retire. --also
+# lists further hosts to replace, but does not override an earlier decision to retire a host.
 add_lost_hosts_from_options() {
   local host lost="${OPTIONS[--also]:-}" retired="${OPTIONS[--retire]:-}"
   for host in ${lost//,/ }; do LOST_HOST_ACTION_OF["${host}"]="${LOST_HOST_ACTION_OF["${host}"]:-replace}"; done

@@ -1,5 +1,5 @@
-# Reads a restore plan. First prints the plan without its checksum field, so that the caller can verify the
-# checksum. Then prints a line NAME VALUE for each field that the phases use.
+# Converts a restore plan into lines for bash. Line 1 is the plan without its checksum, so that the caller
+# can recompute the checksum. Each further line is NAME VALUE, for a field that the phases use.
 [inputs] | select(length == 1)[0]
 | del(.checksum), ({checksum, format, steps, fence, survivors} + .promotion + .facts.options
   + (.facts | {recoveryHost: .host, bundle, recovery, boot, uptime, addresses, fileRevision: .data.fileRevision})

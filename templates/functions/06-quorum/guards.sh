@@ -2,7 +2,7 @@
 # differ. They never change the restore plan: only a new run of check.sh does that.
 
 # Exits unless phase 1 ran in the last hour and since the last boot, the Control Plane is still stopped, the original
-# data is unchanged, and nobody else is recovering. Loads the restore plan that phase 1 has applied.
+# data is unchanged, and this is the only recovery. Also loads the restore plan that phase 1 has applied.
 require_restore_plan_still_valid() {
   local addresses original digest
   local fix="run ${PREPARE_SCRIPT} again; it keeps the work done so far"
@@ -56,8 +56,8 @@ probe_surviving_server() {
 
 # Exits unless the other servers still have no leader and no majority, and none has newer data. Each of phases 2 to 4
 # repeats this check, because a fenced host may have come back.
-# The argument is the connection timeout, usually 0.3 s to keep the outage short. Before other hosts can reach the
-# restored data, a phase uses the longer default instead, which gives TCP time to resend a lost packet.
+# The argument is the connection timeout, usually 0.3 s to keep the outage short. It is omitted just before other hosts
+# can reach the restored data. The default timeout is longer, so TCP has time to resend a lost packet.
 require_no_other_cluster() {
   local seconds="${1:-}" revision
   assess_quorum_of_servers "${OTHER_SERVERS[*]}" "${seconds}"
@@ -73,10 +73,10 @@ require_no_other_cluster() {
   fi
 }
 
-# Saves the fact that another server was seen with a leader, which means that the old cluster has gone on without this
-# host. The operator may power that server off next, and no probe would then show the fact. The argument is the revision
-# of this host's etcd data. A dry run saves the fact only if its restore plan may be applied later: with --save-plan, or
-# under an interactive recover.sh.
+# Writes a marker file which says that the old cluster has had a leader without this host. The file is needed because
+# the operator may power that leader off, and no later probe would see it. The argument is the revision of this host's
+# etcd data. A dry run writes the file only if its restore plan may be applied later: with --save-plan, or under an
+# interactive recover.sh.
 record_old_cluster_leader() {
   local revision="$1"
   if [[ -z "${revision}" ]]; then return 0; fi
@@ -85,8 +85,8 @@ record_old_cluster_leader() {
   run write_file plan-recovery/leader-seen <<<"${revision}"
 }
 
-# Succeeds if this host's etcd data may be out of date, although the restore plan treats it as current. That is so if
-# the old cluster was seen with a leader (record_old_cluster_leader), and this host's revision has not risen since.
+# Succeeds if the old cluster has gone on without this host, so that this host's etcd data may be out of date. The
+# evidence is the marker file of record_old_cluster_leader. It counts only until this host's revision has risen.
 has_seen_old_cluster_leader() {
   [[ -n "${RESTORE[currentRevision]:-}" && -e plan-recovery/leader-seen ]] \
     && ((RESTORE[currentRevision] <= $(<plan-recovery/leader-seen)))

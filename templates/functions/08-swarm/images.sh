@@ -14,8 +14,8 @@ probe_control_plane_image() {
 }
 
 # Tags the Control Plane's image on this machine, so that its service can start without a registry. The service then
-# asks for NAME:TAG, but Swarm's pull has left the image with only a digest. A failure only causes a warning, because
-# most hosts have a registry.
+# needs a local image named NAME:TAG. But Swarm pulls images by digest, which leaves them untagged. If tagging fails,
+# this only warns, because most hosts have a registry.
 tag_control_plane_image() {
   local image
   if image=$(retry_once probe_control_plane_image); then
@@ -48,8 +48,8 @@ tag_image() {
   fi
 }
 
-# Prints a name under which this machine has the given image, or nothing. If no local image has the tag, tries two
-# digests: the digest of the Control Plane's last container, and the digest that the backup has recorded.
+# Prints a reference to a local copy of the given image, or nothing. Looks for the image's tag first. An untagged copy
+# is found by its digest, which comes from the Control Plane's last container or from the backup.
 find_local_image() {
   local image="$1"
   local own recorded candidate

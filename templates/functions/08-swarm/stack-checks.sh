@@ -89,8 +89,8 @@ require_stack_env_matches_inventory() {
   fi
   require_ports_match_inventory 'the stack file' "${environment}" ''
 
-  # Compares the stack file with the environment that the backup recorded. PGEDGE_ETCD_MODE is ignored, because a
-  # recovery sets that variable itself. The warning omits the values, which may be passwords.
+  # Warn if the stack file's variables differ from those in the backup. Name only the variables, because their values
+  # may be passwords. Ignore PGEDGE_ETCD_MODE, because a recovery sets that variable itself.
   running=$(get_backup_metadata '.environment[] | select(test("^PGEDGE_(?!ETCD_MODE=)"))')
   if ! has_archive_files || [[ -z "${running}" ]]; then return; fi
   changed=$(grep -vxFf /dev/fd/4 4<<<"${environment}" <<<"${running}") || has_exit_status 1 || abort
@@ -132,10 +132,10 @@ require_usable_stack_image() {
 }
 
 # Exits unless this machine's host name satisfies the placement constraints of the Control Plane's service.
-# Docker shows the constraints only while the Swarm has a leader, but waiting for --force-new-cluster would prolong the
-# databases' outage. So without a leader, the check fails only if both of these signs point to a renamed machine:
-#   - The last container had a different host name. That alone could come from "hostname:" in the stack file.
-#   - The stack file requires that former name. That alone could mean that the file is outdated.
+# Docker shows the constraints only while the Swarm has a leader, and checking after --force-new-cluster would prolong
+# the outage. So without a leader, this exits only if it finds both of these signs of a renamed machine:
+#   - The last container had a different host name. (An innocent cause is "hostname:" in the stack file.)
+#   - The stack file requires that former name. (An innocent cause is an outdated stack file.)
 require_unchanged_host_name() {
   local service former current stack constraints
   if ! is_one_of "${SWARM_ACTION}" keep force; then return 0; fi # a new Swarm pins the service to this node

@@ -1,7 +1,8 @@
-# Prints each instance's address and superuser certificates, in the format of get_instance_credentials. Reads the result
-# of read_etcd_database_state. The Control Plane saves these details only at the end of an update. Until then, a new
-# instance's address comes from its Patroni member key. Its certificates are borrowed from another instance of the same
-# database, because they are valid for both.
+# Prints each instance's address and superuser certificates, in the format of get_instance_credentials.
+# Reads the result of read_etcd_database_state. An instance that is still being created is a special case,
+# because the Control Plane saves these details only at the end of an update. Its address is then taken from
+# its Patroni member key. Its certificates are taken from another instance, because they are valid for the
+# whole database.
 .patroni as $keys | .resources | to_entries[] | .key as $database | .value.state.resources
 | .["common.postgres_certs"] as $certificates
 | [.["database.instance"] // {} | to_entries[]

@@ -2,12 +2,13 @@
 # through this script. The session runs in the database `postgres` of one primary, where it cannot block VACUUM of the
 # application's tables. The script calls psql for a few seconds at a time, and each call resumes the comparison.
 #
-# The input of a comparison is the file request.json:
-#   nodes                 [{node, instance, id, dsn, replayed, recent_from, copy_of}]; the first node runs the session
+# The input of a comparison is the file request.json, which build-request.jq writes:
+#   nodes                 each node's name, instance and connection string. The first node runs the session. A new node
+#                         has its source in `copy_of`. For `replayed` and `recent_from`, see find-irregularities.sql
 #   losses                the ranges of commits that the nodes have missed
 #   tables, is_total      further tables to compare, and whether to compare all tables
-#   checked, accepted, earlier_gaps   from the saved result of the previous comparison: see build-verdict.jq
-#   approved, source, is_accepting    --approve, --source-of-truth and --accept-divergence, for this `run` only
+#   checked, accepted, earlier_gaps   what the previous comparison has found: see build-verdict.jq
+#   approved, source, is_accepting    the options --approve, --source-of-truth and --accept-divergence of this run
 #   used                  the --approve IDs that have already been applied
 #   closing_rule          the line of pg_hba.conf that closes a new copy of a node to clients
 

@@ -1,14 +1,16 @@
-# Decides whether a held node can get a primary, and which instance to promote. That instance must have the latest
-# commits of every other instance, because Patroni rewinds the others and discards their newer commits.
+# Decides whether a held node can get a primary, and which instance to promote. That instance must have the
+# latest commits of every other instance, because Patroni rewinds the others and discards their newer
+# commits.
 # The node waits for an absent instance, unless one of these is true:
 #   - the instance's host is destroyed
 #   - the operator has given --promote, whose value is $named
 #   - the host is fenced, and a survivor has all the WAL that the old primary had reported to etcd
-# Reads the node, its instances' answers, and the list of servers that still run the old cluster. Prints the node with
-# an `outcome`: the first match in the list at the end of this program. `missing` names the instances responsible.
+# Reads the node, its instances' answers, and the servers that still run the old cluster. Prints the node
+# with an `outcome`, such as "promote". The field `missing` lists the instances that it has to wait for.
 def is_named: IN($named / "," | .[]);
 def is_destroyed: IN(.host; $destroyed / "," | .[]);
 def is_fenced($node): IN(.host; $node.fenced[]);
+# Returns an outcome only if its condition is true. The first outcome that is returned becomes the decision.
 def outcome($outcome; condition; $missing): select(condition) | {$outcome, $missing};
 
 # True if an instance is expected to answer soon. That is so if its Patroni is running, or if its data is on
@@ -19,9 +21,9 @@ def is_expected: .is_registered or .has_data;
 # the others only if the operator names it with --promote.
 def is_comparable: .state and ((.id | is_named) or (.state.is_replaying | not));
 
-# True if the instance has all the WAL that the old primary had reported to etcd. Positions are comparable only
-# on the same timeline. With synchronous replication, it must also have been the primary or a synchronous
-# standby.
+# True if the instance has all the WAL that the old primary had reported to etcd. The instance must be on
+# that primary's timeline, or their WAL positions could not be compared. With synchronous replication, the
+# instance must also have been the primary or a synchronous standby.
 def has_published_commits($node):
   .state.timeline == $node.timeline and $node.position and .state.position >= $node.position
   and ($node.synchronous == null or IN(.id; $node.synchronous[]));
@@ -40,11 +42,11 @@ input as $node | (reduce inputs as $round ({}; . * $round)) as $answers
 | ($chosen != null or ($node.database | is_named)) as $is_forced
 
 # Sort the node's instances into these groups:
-#   $answered    have answered with a WAL position that can be compared. The most advanced comes first
-#   $others      all the rest, from which the following groups are taken
+#   $answered    have reported a WAL position that can be compared. The most advanced comes first
+#   $others      are all instances outside $answered. The groups below are subsets of $others
 #   $returning   are on a host that is not destroyed
-#   $starting    should answer soon. Those in $replaying are running, but are still applying WAL
-#   $absent      will not answer until their hosts return, and have to be waited for
+#   $starting    should answer soon. Its subset $replaying is already running, but still applying WAL
+#   $absent      will not answer until their hosts return, so the promotion has to wait for them
 | ($instances | map(select(is_comparable))
   | sort_by(.state | [.timeline, .position, .slots]) | reverse) as $answered
 | ($instances - $answered) as $others
@@ -53,8 +55,8 @@ input as $node | (reduce inputs as $round ({}; . * $round)) as $answers
 | ($starting | map(select(.state))) as $replaying
 | ($others | map(select((is_expected or $is_forced or is_destroyed) | not))) as $absent
 
-# As in an ordinary Patroni failover, a fenced primary is not waited for if a surviving instance has all the WAL
-# that the primary had reported to etcd.
+# $is_failover is true if a surviving instance has all the WAL that the old primary had reported to etcd.
+# The promotion can then go ahead without a fenced primary, as in an ordinary Patroni failover.
 | any($answered[]; (is_fenced($node) | not) and has_published_commits($node)) as $is_failover
 
 # Choose the instance to promote. That is the one that --promote names, if any. Otherwise it is the most advanced
@@ -63,8 +65,8 @@ input as $node | (reduce inputs as $round ({}; . * $round)) as $answers
   | {winner: ., outdated: list_instances_with_extra_commits($answered; $others)}] as $candidates
 | first(($candidates[] | select(.outdated == [])), $candidates[0]) as $best
 
-# $is_uncompared is true if a query that compares two instances has failed. The caller then retries. Otherwise a
-# mere query failure could force the operator to choose, or cause an instance's data to be set aside.
+# $is_uncompared is true if a query that compares two instances has failed. It makes the caller retry,
+# because a mere query failure must not force the operator to choose, or cause data to be set aside.
 | any($answered[] as $one | $answered[] | select(.id != $one.id and .state.commits) | . as $other
   | $one | has("contains:\($other.id)"); not) as $is_uncompared
 

@@ -1,7 +1,7 @@
--- Runs on a subscriber, and returns the end of a period in which it may have skipped a provider's commits. The
--- period begins at the parameter `after`, and ends just before the next commit that was applied from that
--- provider. Without such a commit, the period ends at the parameter `caught_up`: when the subscriber caught up,
--- by the provider's clock.
+-- Runs on a subscriber that may have skipped a provider's commits since the time in the parameter `after`.
+-- Returns when that gap ended: just before the next commit that the subscriber applied from that provider.
+-- If it has applied none, returns the parameter `caught_up`. That is the time at which the subscriber
+-- caught up, by the provider's clock.
 SELECT to_jsonb(coalesce(extract(epoch FROM min(c.timestamp) - interval '1 us')::text, :'caught_up'))
 FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
   generate_series(greatest(next - 1000000, 3), next) AS id,

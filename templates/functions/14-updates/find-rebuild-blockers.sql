@@ -9,9 +9,9 @@ WITH members AS (
     WHERE set_name IN ('default', 'default_insert_only', 'ddl_sql') GROUP BY 1, 2),
   -- List only the root of each partitioned table, because Spock copies partitions through their root.
   copied AS (SELECT id, has_filter FROM members WHERE id = root),
-  -- Finds the foreign keys whose referenced table is not copied in full. Spock creates the keys right after the
-  -- copy, which fails if a referenced row is missing. If both tables have row filters, the filters may select
-  -- matching rows, so the key may still be valid.
+  -- Finds the foreign keys that refer to a table which is only partly copied, or not at all. Spock creates
+  -- the foreign keys right after the copy, and fails if a referenced row is missing. `may_hold` is true if
+  -- both tables have row filters, because the two filters may select matching rows.
   open_keys AS (
     SELECT format('the foreign key %I of %s refers to %s, which is not copied in full: add all of that table to the replication set '
       'default, or create the key as NOT VALID', conname, conrelid::regclass, confrelid::regclass) AS text,
@@ -67,7 +67,7 @@ WITH members AS (
     WHERE current_setting('sync_replication_slots', true) = 'on'
     UNION SELECT format('with Spock %s, these scripts cannot check a replica for lost rows before promoting it', extversion)
     FROM pg_extension WHERE extname = 'spock' AND extversion !~ '^[1-5][.]'
-    -- The lolor extension is exempt: it creates its tables empty, and needs them to be replicated.
+    -- Warn of tables that an extension owns. Skip lolor, whose tables start empty and must be replicated.
     UNION SELECT format('%s cannot be copied if creating the extension %I puts rows into it: check that in an empty database',
       id::regclass, extname)
     FROM copied JOIN pg_depend ON (classid, objid, deptype) = ('pg_class'::regclass, id, 'e')

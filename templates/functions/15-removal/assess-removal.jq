@@ -5,6 +5,7 @@
 include "natural-order";
 
 def names: unique_names | join(", ");
+# Joins names without spaces, so that the list is one word of an effect's line.
 def field: unique_names | join(",");
 
 input as {$id, $spec, $instances} | input as $plan

@@ -1,10 +1,10 @@
-# recover.sh does not exit with 0 while verification finds that a database needs a repair or is at risk. The operator
-# can correct those findings, or accept them with --accept ID. The ID covers only the findings that were shown with it.
-# An acceptance expires when the finding disappears or the recovery ends. A finding that returns is reported again.
+# Lets the operator accept REPAIR and AT RISK findings with --accept ID. recover.sh exits with 0 only once every such
+# finding is corrected or accepted. An ID covers only the findings that were shown with it. An acceptance expires when
+# the finding disappears or the recovery ends. If the finding returns, it is reported again.
 
-# Marks the findings that the operator has accepted in the databases' verification reports (REPORTS). Any remaining
-# REPAIR or AT RISK findings get an ID for --accept. The argument `mode` is `apply`, or `preview` if verification has
-# not saved its new warnings about missing rows.
+# Updates the verification reports in REPORTS: marks the accepted findings, and adds an --accept ID for any other REPAIR
+# or AT RISK findings. Pass `apply` as the `mode` if verification has saved its new warnings about missing rows.
+# Otherwise pass `preview`, and those warnings are read from the reports.
 mark_accepted_findings() {
   local mode="$1"
   local databases database report others id ids=''

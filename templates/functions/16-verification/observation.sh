@@ -1,9 +1,9 @@
 # Gathers the facts about a database, without judging them. The API provides the list of instances that should exist,
 # but the evidence of their health comes from querying Postgres.
 
-# Queries the API and every instance of a database for verification. Prints the results (the "facts") as several JSON
-# objects, which jq_assess_database merges. The argument `context` has the etcd keys and options that all databases
-# share: see inspect_databases.
+# Collects the facts that verification needs about a database, from the API and from every instance. Prints several JSON
+# objects, which jq_assess_database merges. The argument `context` is JSON from inspect_databases, with the etcd keys
+# and command-line options that apply to all databases.
 gather_database_facts() {
   local database="$1" context="$2"
   local description selection name saved_metadata facts round answers='' bulk notes='' silent
@@ -78,8 +78,8 @@ run_verification_query_round() {
   ask_instances 60 "${database}" "${database_name}" "${questions[@]}"
 }
 
-# Prints how the nodes differ in their replication metadata and their schemas. Only the differences are printed, because
-# the complete data can take megabytes. The operator can accept the schema differences by giving their ID to --approve.
+# Prints how the nodes differ in their replication metadata and their schemas. The complete data is left out, because it
+# can take megabytes. Schema differences get an ID, with which the operator can accept them (--approve ID).
 compare_node_metadata_and_schemas() {
   local database="$1" bulk="$2"
   local drift differences id

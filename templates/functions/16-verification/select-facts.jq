@@ -1,7 +1,7 @@
-# Collects what verification knows about a database before it queries Postgres. Reads the API's description of the
-# database, and the etcd keys and options from inspect_databases. Prints three lines: the database's name in Postgres,
-# the node metadata saved at the last backup (still encoded), and the collected facts as JSON. The facts contain no
-# secrets and no user rows, so they can be logged.
+# Prepares the verification of a database, before Postgres is queried. Reads the API's description of the
+# database, and the etcd keys and options from inspect_databases. Prints three lines: (1) the database's
+# name in Postgres; (2) the replication metadata saved at the last backup, still encoded; (3) the facts
+# known so far, as JSON. The facts contain no secrets and no user rows, so they can be logged.
 include "closing-rule";
 
 input as $database | $database as {$id, $spec} | input as {$etcd, $run}

@@ -1,6 +1,7 @@
-# pgBackRest keeps a node's backups in BASE_PATH/databases/DATABASE/REPOSITORY_ID/NODE, and refuses to use that
-# path for a different Postgres cluster. A rebuilt node therefore gets a new repository id, and the old backups stay
-# where they are. If custom_options sets its own path, the new id is appended to that path too.
+# Gives a backup repository a new id, so that a rebuilt node's backups go to a new path and the old backups
+# stay. pgBackRest refuses to reuse a path for a different Postgres cluster. The path is normally
+# BASE_PATH/databases/DATABASE/REPOSITORY_ID/NODE. If custom_options sets another path, the new id is
+# appended to it.
 def rename($id):
   .id = $id
   | (.custom_options | objects) |= with_entries(

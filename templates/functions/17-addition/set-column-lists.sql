@@ -1,7 +1,8 @@
--- Keeps generated columns out of a node's copy, because Spock 5 cannot copy them. The subscribers compute the values
--- themselves. On the nodes in the parameter `sources`, each affected table gets a temporary column list without those
--- columns. On all other nodes, the temporary lists are removed. A temporary list names its first column twice, to
--- distinguish it from a user's list. Returns false on a replica.
+-- Hides generated columns from Spock while a node is copied, because Spock 5 cannot copy them. The new node
+-- computes their values itself. The parameter `sources` lists the nodes being copied from. There, each
+-- affected table gets a temporary column list without its generated columns. On all other nodes, such lists
+-- are removed. A temporary list names its first column twice, to distinguish it from a user's list. Returns
+-- false on a replica.
 -- Writes: UPDATE spock.replication_set_table
 SELECT set_config('plan.sources', :'sources', false);
 DO $$ BEGIN

@@ -1,8 +1,8 @@
-# Exits unless each database to be restored has backups of the node that is chosen for the restore.
-# Sets DATABASES_TO_RESTORE to the databases that can be restored now, and writes these files for each:
+# Exits unless each database to be restored has backups of its chosen node.
+# Also prepares those restores. Sets DATABASES_TO_RESTORE to the databases that can be restored now. Writes for each:
 #   order.json      the database's old spec, as save_database_restore_request stored it in etcd
-#   attempts.json   variants of the old spec with different repositories, one per line, in the order to try them
-#   creation.json   the API request that restores the first variant
+#   attempts.json   the specs to try, in order and one per line. They differ in their backup repositories
+#   creation.json   the API request that restores the first of those specs
 plan_database_restores() {
   local requested database directory
   requested=$(list_databases_to_restore) || die 75 'could not list the databases to restore' 'run this script again'
@@ -69,8 +69,8 @@ build_creation_request() {
     --arg now "${now}" --argjson is_closing "${is_closing}"
 }
 
-# Adds a post_init script to the API request that restores a database, and prints the request. Without that script, the
-# Control Plane would fail to recreate replication sets that contain partitions or row filters.
+# Prints the API request that restores a database, with a post_init script added. The script works around a failure of
+# the Control Plane, which cannot recreate replication sets that contain partitions or row filters.
 add_post_init_script() {
   local request_file="$1"
   local name statements settings
@@ -126,14 +126,14 @@ show_plan_for_remaining_nodes() {
   while IFS= read -r line; do info "${line}"; done <<<"${plan}"
 }
 
-# Restores the node's replication sets and sequences, then opens the node to clients. The opening is a separate update,
-# so that applications need not wait until the other nodes have been copied.
+# Restores the node's replication sets and sequences, then opens the node to clients. The node is opened before the
+# other nodes are added, so that applications need not wait for those copies.
 open_restored_node() {
   local database="$1" observation="$2"
   local node known
   node=$(jq -r '.spec.nodes[0].name' "${SCRATCH}/request.json")
-  # Do not restore the replication sets and sequences if an earlier run has sent the update that opens the node to
-  # clients. That would reset the sequences, which clients may be using by now.
+  # Skip restoring the replication sets and sequences if an earlier run has begun to open the node. Clients may be using
+  # the sequences by now, and restoring would reset them.
   if ! is_true '.update.kind == "opening"' "${SCRATCH}/record.json"; then
     complete_nodes "${database}" "${node}"
   fi
@@ -143,8 +143,8 @@ open_restored_node() {
   record_closed_nodes "${database}" '' # an older Control Plane ignores pg_hba_conf, so it never closed the node
 }
 
-# Tries to restore a database from each backup repository in turn, until one works. The argument `resumed_task` is set
-# if an earlier run's attempt has failed. The first try then uses the repository after the failed one.
+# Tries to restore a database from each backup repository in turn, until one works. `resumed_task` is the ID of an
+# earlier run's failed restore task, if any. If it is set, the repositories that have already been tried are skipped.
 try_restore_from_each_repository() {
   local database="$1" resumed_task="$2"
   local directory="${SHARED_SCRATCH}/databases/${database}"
@@ -221,8 +221,8 @@ delete_restore_request() {
   run etcdctl_timed del "plan-recovery/restore/${database}"
 }
 
-# Prints the databases that this run will restore from a backup and then extend with more nodes. A further node can be
-# added only if one of its hosts has already joined the cluster.
+# Prints the databases that this run will restore from a backup and then extend with more nodes. Those are the databases
+# whose old spec has a further node on a host that has already joined the cluster.
 list_restores_that_add_nodes() {
   local database directory
   for database in "${DATABASES_TO_RESTORE[@]}"; do
@@ -291,9 +291,9 @@ report_restore_point() {
   fi
 }
 
-# Records in etcd which hosts a database still lacks after its first node has been restored. They are recorded as
-# removed, so that they are added back like any replaced host. The restored node's own host is included if it also had
-# other nodes or services.
+# Records in etcd which hosts a restored database still lacks. They are recorded as removed, so that the scripts add
+# them back like any replaced host. The list includes the restored node's host if that host also ran other nodes or
+# services of the database.
 record_hosts_to_readd() {
   local database="$1" observation="$2"
   local directory="${SHARED_SCRATCH}/databases/${database}"

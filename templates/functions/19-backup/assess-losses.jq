@@ -6,8 +6,8 @@
 # accept writes. So writes also stop if etcd loses quorum and all of those nodes are lost.
 include "natural-order";
 
-# Describes a set of failed hosts, as a count and in words. The set has every host in $hosts, and a number
-# ($more) of further hosts from the list $among.
+# Describes a set of host failures, as a count and in words, such as "host-1 and any 1 of host-2, host-3".
+# All hosts in $hosts fail. In addition, any $more hosts from the list $among fail.
 def loss($hosts; $more; $among): ([$more, 0] | max) as $more | {
   count: (($hosts | length) + $more),
   words: ([($hosts | select(length > 0) | join(", ")),

@@ -1,9 +1,9 @@
 # The rehearsal is a test restore: it restores the newest archive in a separate directory, and compares the result with
 # the running cluster.
 
-# Exits unless no other backup or rehearsal is running here.
-# Also makes sure that any later failure is recorded. Otherwise watch.sh and the report would keep showing the last
-# success.
+# Exits unless it can take this host's lock for backups and rehearsals.
+# Also arranges for a later failure of the rehearsal to be recorded. Otherwise watch.sh and the report would keep
+# showing the last success.
 begin_rehearsal() {
   lock_backups
   RUN_DIR='plan-recovery/rehearsing' REHEARSAL_RESULT='failed' BACKUP_FILE='' BACKUP_REVISION=0 RESTORE_SECONDS=0
@@ -68,8 +68,8 @@ load_host_and_database_keys() {
   done
 }
 
-# Runs the preflight checks of a real recovery (phase 1) on the backup, as if this were a new machine that has only the
-# archive. From here on, etcd and etcdctl use only the credentials in the archive.
+# Checks that a new machine could recover from the backup alone, by running phase 1's preflight checks on the backup.
+# After this function, etcd and etcdctl use only the credentials in the backup.
 verify_backup_is_recoverable() {
   local missing voter
   let_recovery_start_during_backup
@@ -129,8 +129,8 @@ rehearse_node_rebuilds() {
   fi
 }
 
-# Restores the backup into a temporary directory, and starts etcd on it, on loopback. The arguments are further options
-# for etcdutl.
+# Restores the backup into a temporary directory, and starts an etcd there that listens only on loopback. The arguments
+# are further options for etcdutl.
 restore_backup_to_temporary_etcd() {
   local started failure
   started=$(get_uptime)
@@ -170,9 +170,9 @@ compare_restore_with_live_cluster() {
 }
 
 # Stops the temporary etcd, fails the rehearsal if the backup is out of date, and prints the result. Arguments:
-#   token_window    the seconds that phase 3 waits for old etcd auth tokens to expire
-#   revision_bump   how much a recovery raises etcd's revision. A backup that is this many revisions behind
-#                   counts as out of date, because it probably predates a recovery
+#   token_window    the seconds that phase 3 waits for old etcd auth tokens to expire, added to the estimated time
+#   revision_bump   the number that a recovery adds to etcd's revision. A backup that lags by at least this many
+#                   revisions counts as out of date, because it was probably taken before a recovery
 check_backup_age_and_report() {
   local token_window="$1" revision_bump="$2"
   local created now elapsed loss needs subject='This cluster' writes=$((LIVE_REVISION - BACKUP_REVISION))

@@ -8,8 +8,8 @@ get_service_state() {
   if [[ -n "${containers}" ]]; then echo running; else echo stopped; fi
 }
 
-# Prints the command that stops this host's Control Plane. Without a Swarm leader the service cannot be scaled, but
-# killing the container is then enough, because nothing restarts it.
+# Prints the command that stops this host's Control Plane. It normally scales the service to 0, which needs a Swarm
+# leader. Without a leader it kills the container instead, because a leaderless Swarm restarts nothing.
 get_stop_command() {
   local leader containers
   leader=$(probe_swarm_leader)
@@ -40,8 +40,8 @@ require_service_matches_inventory() {
 # Prints "docker service inspect" for this host's Control Plane, without waiting for the Swarm to find a leader.
 probe_own_service() { with_timeout 3 'docker' service inspect "${SERVICE}"; } 2>/dev/null
 
-# Exits if Swarm would not start the Control Plane on this machine, with the inventory's data directory. The preflight
-# checks test this too, but have to skip the test while the Swarm has no leader.
+# Exits if the Control Plane's service could not start on this machine, or would use another data directory than the
+# inventory's. This repeats a preflight check, which is skipped while the Swarm has no leader.
 require_startable_service() {
   local service container
   service=$(docker_retry service inspect "${SERVICE}")
@@ -101,7 +101,7 @@ require_ports_match_inventory() {
   done
 }
 
-# Prints where a container's configuration file is on this host, or nothing.
+# Prints the path on this host of a Control Plane container's configuration file, or nothing if there is none.
 get_config_path() {
   local container="$1"
   local path mounts
@@ -146,8 +146,8 @@ stop_service() {
   kill_control_plane_containers
 }
 
-# Prints `stopped` if the service has no scheduled task. Otherwise scales the service to 0 again, because Swarm can miss
-# a scale-down while it is replacing a task. Swarm would then start the new task 5 s later.
+# Scales the Control Plane's service to 0 again if it still has a scheduled task. Prints `scheduled` then, and otherwise
+# `stopped`. Swarm can miss a scale-down while it is replacing a task, and would start the new task 5 s later.
 cancel_pending_swarm_tasks() {
   local tasks
   tasks=$(docker_once service ps -q -f desired-state=running -f desired-state=ready "${SERVICE}") || return
@@ -196,8 +196,8 @@ start_returning_service() {
   fi
 }
 
-# Exits if a service's task has failed, and shows the task's error. Returns if a task is running, or if the tasks cannot
-# be listed. Looks at the two newest tasks, because the newest has no error while it waits out the restart delay.
+# Exits with Swarm's error if a service has failed to start. Passes if a task is running, or if Docker cannot list the
+# tasks. Reads the two newest tasks, because a task that is waiting to restart does not show the previous task's error.
 require_no_service_error() {
   local service="$1"
   local error
@@ -213,8 +213,8 @@ require_no_service_error() {
   fi
 }
 
-# Prints the state of a returning host's API. If the Control Plane is not running, prints `no container` or `swarm
-# error`. The latter is permanent: Docker has given up rejoining the Swarm after --force-new-cluster on another manager.
+# Prints the state of a returning host's API, or why its Control Plane is down: `no container` or `swarm error`. A Swarm
+# error is permanent: Docker has given up rejoining after another manager ran --force-new-cluster.
 probe_returning_service() {
   local service_state node_state
   service_state=$(get_service_state) || return

@@ -42,6 +42,7 @@ describe_how_to_restart_instance() {
   echo "run \"systemctl restart patroni-${instance}\" there"
 }
 
+# Runs pg_waldump on an instance's WAL, using the Postgres version that wrote it.
 read_wal() {
   local directory="$2" options=("${@:3}")
   local version

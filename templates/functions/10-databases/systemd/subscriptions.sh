@@ -1,10 +1,10 @@
-# Corrects pg_service.conf after a host has moved to a new address. Spock looks up the other nodes in that file. The
-# Control Plane corrects it only in a database update, which is too late. Before that update, the scripts need
-# replication to check a promoted node, and to copy missing rows between the surviving nodes.
+# Corrects pg_service.conf, where Spock looks up the other nodes' addresses, after a host has moved. The Control Plane
+# would correct that file only in the next database update. The scripts need replication sooner: to check a promoted
+# node, and to copy missing rows between the surviving nodes.
 
-# Makes each primary write the new addresses of moved hosts into its own pg_service.conf. This uses SQL so that it works
-# from any host, because a returning host's address is not known until that host is back. A node that does not answer is
-# corrected by a later call, or by the next database update.
+# Makes each primary write the new addresses of moved hosts into its own pg_service.conf. A returning host's address is
+# known only once that host is back. So this must work from any host, which is why it uses SQL. A node that does not
+# answer is corrected by a later call, or by the next database update.
 update_subscription_addresses() {
   local database="$1"
   local database_file="${SCRATCH}/repointed.json" name primaries primary moves sql is_corrected

@@ -1,25 +1,24 @@
--- Runs the next step of a row comparison. A step scans tables for a few seconds, and the last step plans the repair. If
--- reading a table fails, the next step tries again, with the table's current definition. After three failures the table
--- is left out. A locked table is never left out, as the lock may soon be gone: the comparison fails instead.
+-- Runs the next step of a row comparison. A step scans tables for a few seconds. The last step plans the
+-- repair. If reading a table fails, the next step retries with the table's current definition. After three
+-- failures the table is left out. But a lock may soon be gone, so a locked table fails the comparison.
 -- Returns the repair plan so far:
---   is_planned          false while there is more to do
---   compared, waiting   the number of tables that have been compared, and the names of the other tables to compare
---   percent             the share of the rows that has been compared
---   tables              the number of replicated tables
---   checked             {NODE: TIME}: the plan covers the transactions that Spock has discarded there until that time
---   accepted            the differences that the operator has decided to leave: see accept-differences.sql
---   changes             [{node, table, evidence, inserts, updates, deletes}] that are proposed or approved
---   proposal            {id, is_approved, is_open_ended, open_copies, lookups} for the proposed changes, or null
---   approvals           [{id, changes_rows}] for the --approve IDs that have matched a choice in this run
---   questions           the tables on which the operator must decide, as [{table, rows, obstacle, is_blocking,
---                       is_expected, answer, reason, busy, unseen, lookup, needs_pause, choices}]: see
---                       list-questions.sql. Each of the `choices` is {id, source, counts}
---   joint_choices       [{id, source, tables}] that decide on several tables at once
---   balances            the compared tables that have delta-apply columns
---   complete            a node that is not known to have missed any commit, or null
---   gaps                [{node, name, cause}]: why other nodes may lack commits, with the table's name if it is known
---   lagging             [{node, rows, tables}]: the nodes that lack commits, and the rows that only those nodes have
---   doubts              [{node, origin, text}]: why the missed commits may have changed more than the WAL shows
+--   is_planned      false while there is more to do
+--   compared, waiting   the number of tables compared so far, and the names of the tables still to compare
+--   percent         the share of the rows that has been compared
+--   tables          the number of replicated tables
+--   checked         for each node, the time up to which Spock's discarded transactions have been examined
+--   accepted        the differences that the operator has decided to leave: see accept-differences.sql
+--   changes         the proposed or approved inserts, updates and deletes, counted by node and table
+--   proposal        the --approve ID and details of the proposed changes, or null: see offer-choices.sql
+--   approvals       the --approve IDs that have matched a choice in this run, and whether each changes rows
+--   questions       the tables for which the operator must decide which node is right: see
+--                   list-questions.sql. Each has `choices`, with an --approve ID, a source node and counts
+--   joint_choices   the choices that settle several tables with one --approve ID
+--   balances        the compared tables that have delta-apply columns
+--   complete        a node that is not known to have missed any commit, or null
+--   gaps            the reasons why a node may lack commits, each with the table's name if that is known
+--   lagging         the nodes that lack commits, and the rows that only those nodes have
+--   doubts          the reasons why the missed commits may have changed more than the WAL shows
 -- Writes: plan_comparison
 CREATE FUNCTION pg_temp.advance(deadline timestamptz) RETURNS boolean LANGUAGE plpgsql AS $$
 DECLARE failed record;
@@ -56,8 +55,8 @@ END $$;
 DELETE FROM plan_comparison.changes;
 UPDATE plan_comparison.state SET advanced_at = now();
 SELECT pg_temp.choose_tables();
--- Scan for longer in a database with many tables. Each step of the comparison first reads every table's definition,
--- so with steps of a fixed length, the total time would grow quadratically.
+-- Give a step more time in a database with many tables. Every step first reads all table definitions, so
+-- with a fixed time per step, the total time would grow quadratically.
 CREATE TEMP TABLE result AS
 SELECT pg_temp.advance(clock_timestamp() + least(:'seconds_left'::int, greatest(count(*) / 50, 10)) * interval '1 s')
   AS is_planned FROM tables;

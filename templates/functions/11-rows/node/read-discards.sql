@@ -8,8 +8,8 @@ SELECT remote_origin AS origin, remote_commit_ts AS at, retry_errored_at AS disc
   remote_old_tup, remote_new_tup
 FROM spock.exception_log;
 
--- Returns the time at which Spock first discarded a valid transaction. Spock does that if its connection breaks in
--- mid-transaction. In spock.exception_log, no entry of such a transaction has an error of its own.
+-- Returns when Spock first discarded a transaction needlessly, which happens if a connection breaks midway.
+-- Such a transaction is recognized in spock.exception_log: none of its entries has an error of its own.
 CREATE FUNCTION pg_temp.find_first_needless_discard(since timestamptz) RETURNS timestamptz LANGUAGE sql AS $$
   SELECT min(retry_errored_at) FROM spock.exception_log GROUP BY remote_origin, remote_commit_ts
   HAVING min(retry_errored_at) > since

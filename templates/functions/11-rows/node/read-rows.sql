@@ -5,8 +5,8 @@ CREATE TYPE pg_temp.checksum AS (key text, hash bigint);
 CREATE TYPE pg_temp.version AS (key text, hash bigint, xid bigint, origin oid, at timestamptz, is_shared boolean,
   copies bigint, tid tid, row_json jsonb);
 
--- Save the default search path. Queries are parsed with a safe path, but functions written by a table's owner must
--- then run with the default one: see run-as-owner.sql.
+-- Save the default search path for run_query, which parses each query with a safe path. Functions that a
+-- table's owner has written must still run with the default path, as in run-as-owner.sql.
 SELECT set_config('plan.usual_path', concat_ws(', ', 'pg_catalog', nullif(reset_val, ''), 'pg_temp'), false)
 FROM pg_settings WHERE name = 'search_path';
 -- Parses a query with the safe search path, and then runs it with the default one. Used by read_as_owner.
@@ -18,9 +18,9 @@ BEGIN
   RETURN QUERY EXECUTE 'FETCH ALL FROM plan_result';
 END $$;
 
--- Runs a query as the table's owner, and rolls back any side effects. Even planning a query can call the owner's
--- functions, which must not run as superuser. They could undo a SET ROLE, so SECURITY DEFINER is used instead. To
--- save memory, all reads share the function run_query: a session never frees a compiled function.
+-- Runs a query as the table's owner, and rolls back any side effects. Even planning a query can call the
+-- owner's functions, which must not run as superuser. Those functions could undo a SET ROLE, so this uses
+-- SECURITY DEFINER. All reads reuse run_query, because a session never frees a compiled function's memory.
 CREATE FUNCTION pg_temp.read_as_owner(shape anyelement, t tables, query text) RETURNS SETOF anyelement
 LANGUAGE plpgsql AS $$
 BEGIN
@@ -35,8 +35,9 @@ BEGIN
 EXCEPTION WHEN SQLSTATE 'PR000' THEN RETURN;
 END $$;
 
--- Builds the SQL that selects a range of keys. If a key column has a type from an extension, the range uses only
--- the key's first column. The reason is that (a, b) > (x, y) cannot take a different operator for each column.
+-- Builds the FROM and WHERE text that selects a range of a table's keys. A test such as (a, b) > (x, y)
+-- uses one operator for all columns, but an extension's type has its own operator. So if the key includes
+-- such a type, only the key's first column is compared.
 CREATE FUNCTION pg_temp.build_range_sql(t tables, bounds text[]) RETURNS text LANGUAGE sql
 RETURN format('ONLY %s AS t WHERE ', t.name) || (
   SELECT coalesce(string_agg(condition, ' AND '), 'true')
@@ -47,10 +48,10 @@ RETURN format('ONLY %s AS t WHERE ', t.name) || (
     FROM columns WHERE id = t.id AND (place = 0 OR place > 0 AND t.has_plain_key)) AS range (condition)
   WHERE bound IS NOT NULL);
 
--- Rows without a key are compared by counting them, so all nodes must count the same commits. For each origin node,
--- `cutoffs` has the last commit time to count, by that node's own clock.
+-- A table without a key is compared by counting rows, so all nodes must stop counting at the same commits.
+-- This table has the last commit time to count for each origin node, by that node's own clock.
 CREATE TEMP TABLE cutoffs (origin oid, at timestamptz);
--- Builds the SQL condition that skips rows committed after the times in `cutoffs`, in a table without a key.
+-- Builds an SQL condition for a table without a key. It skips rows committed after the times in `cutoffs`.
 CREATE FUNCTION pg_temp.build_cutoff_condition(t tables) RETURNS text LANGUAGE sql
 RETURN CASE WHEN t.has_key THEN 'true' ELSE (
   SELECT format($$CASE WHEN pg_xact_commit_timestamp(t.xmin) > %L THEN pg_xact_commit_timestamp(t.xmin)
@@ -64,9 +65,9 @@ CREATE FUNCTION pg_temp.find_end_of_key_range(name text, after text, rows int) R
     'SELECT %s::text, 0::bigint FROM (SELECT %s FROM %s ORDER BY %2$s OFFSET %4$s LIMIT 1) AS t',
     t.key_text, t.key_list, pg_temp.build_range_sql(t, ARRAY[after]), rows)) $$;
 
--- Divides a range of a table's rows into groups ("buckets"), and returns a checksum for each group. A row's bucket
--- depends only on its key, so that list_row_hashes finds the row in the same bucket after an update. OFFSET 0 keeps
--- Postgres from sorting whole rows and hashing them twice.
+-- Divides a range of a table's rows into groups ("buckets"), and returns a checksum for each group. Only a
+-- row's key decides its bucket, so an updated row is still in that bucket when list_row_hashes looks for
+-- it. OFFSET 0 keeps Postgres from sorting whole rows and hashing them twice.
 CREATE FUNCTION pg_temp.checksum_buckets(name text, bounds text[], buckets int) RETURNS SETOF checksum
 LANGUAGE sql AS $$
   SELECT sums.* FROM pg_temp.get_table(name) AS t, pg_temp.read_as_owner(NULL::checksum, t, format(
@@ -88,8 +89,8 @@ LANGUAGE sql AS $$
     pg_temp.build_cutoff_condition(t), coalesce(t.key_hash, t.hash), buckets, wanted,
     CASE WHEN NOT t.has_key THEN 'GROUP BY 1' END)) AS hashes $$;
 
--- Reads this node's version of the rows whose keys are in the temporary table `staged`. In a table without a key,
--- identical rows of one transaction are grouped and counted.
+-- Reads this node's version of the rows whose keys are in the temporary table `staged`. If the table has no
+-- key, identical rows from the same transaction become one row, with their count in `copies`.
 CREATE FUNCTION pg_temp.read_row_versions(name text, needs_values boolean) RETURNS SETOF version LANGUAGE sql AS $$
   SELECT versions.* FROM pg_temp.get_table(name) AS t, pg_temp.read_as_owner(NULL::version, t, format(
     CASE WHEN t.has_key THEN $sql$
@@ -105,8 +106,8 @@ CREATE FUNCTION pg_temp.read_row_versions(name text, needs_values boolean) RETUR
     t.hash, t.is_shared, CASE WHEN needs_values THEN t.row_json ELSE 'NULL::jsonb' END, t.name,
     pg_temp.build_key_match(t), pg_temp.build_cutoff_condition(t))) AS versions $$;
 
--- Returns the timestamp of the earliest commit that a snapshot could not see. If several transactions have the same
--- timestamp, only the first is tested. The others are Spock's bookkeeping, which reuses the timestamp of an earlier
+-- Returns the time of the earliest commit that is invisible to the given snapshot. Transactions with the
+-- same origin and commit time count as one, because Spock's bookkeeping reuses the time of an earlier
 -- commit.
 CREATE FUNCTION pg_temp.find_earliest_unseen_commit(snapshot pg_snapshot) RETURNS timestamptz LANGUAGE sql AS $$
   SELECT timestamp FROM (
@@ -114,7 +115,7 @@ CREATE FUNCTION pg_temp.find_earliest_unseen_commit(snapshot pg_snapshot) RETURN
         pg_snapshot_xmax(pg_current_snapshot())::text::bigint)::text::xid8
       UNION ALL SELECT pg_snapshot_xip(snapshot)) AS ids (id), pg_xact_commit_timestamp_origin(id::xid)
   GROUP BY roident, timestamp
-  -- A subtransaction looks visible even if its parent is not, so test only the lowest transaction id.
+  -- Test only the group's lowest ID, because a subtransaction looks visible even if its parent is not.
   HAVING NOT pg_visible_in_snapshot(min(id), snapshot) ORDER BY 1 LIMIT 1 $$;
 
 -- Returns a query with which the operator can see the rows that have these keys.
@@ -124,8 +125,8 @@ CREATE FUNCTION pg_temp.build_lookup_query(name text, keys text[]) RETURNS text 
     FROM unnest(keys) AS key))
   FROM pg_temp.get_table(name) AS t $$;
 
--- Fails if a table has been rewritten since the snapshot was taken. In that snapshot, the table would look empty or
--- entirely new.
+-- Fails if a table has been rewritten, for example by ALTER TABLE, since this transaction took its
+-- snapshot. The table would then look empty or entirely new, and the comparison would be wrong.
 CREATE FUNCTION pg_temp.require_not_rewritten(name text) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
   IF NOT EXISTS (SELECT FROM pg_class WHERE oid = name::regclass AND relfilenode = pg_relation_filenode(oid)) THEN

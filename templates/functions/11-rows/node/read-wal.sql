@@ -4,9 +4,9 @@
 CREATE TEMP TABLE commits (xid xid, at timestamptz);
 CREATE TEMP TABLE records AS SELECT *, now() AS at FROM pg_temp.list_records(NULL, NULL) WITH NO DATA;
 
--- Lists the subtransactions that the functions below must ignore, because their origin is misleading. Spock uses
--- such a subtransaction to add a replicated amount to a delta-apply column of a newer local row. The subtransaction
--- then carries that row's origin and commit time, instead of its parent transaction's.
+-- Lists the subtransactions whose origin is misleading, so that the functions below can ignore them. Spock
+-- starts one when it applies a delta (a replicated amount) to a newer local row. That subtransaction gets
+-- the origin and commit time of the local row, not of the replicated transaction.
 CREATE TEMP VIEW merges AS SELECT xid FROM records WHERE record_type = 'SUBTRANS_TS';
 
 -- Fills the table `commits` with the transactions that the node `origin` committed between two times. Returns false
@@ -64,7 +64,7 @@ BEGIN
       kept AS (INSERT INTO records SELECT all_records.*, at FROM all_records JOIN commits USING (xid))
     SELECT has_start OR EXISTS (SELECT FROM all_records WHERE CASE record_type
       WHEN 'RUNNING_XACTS' THEN age(substring(description FROM 'nextXid ([0-9]+)')::xid) >= first_age
-      -- Spock applies one origin's transactions in order. So an older commit of that origin marks the start.
+      -- Spock applies an origin's commits in order, so the search need not go back beyond an older one.
       WHEN 'COMMIT' THEN origin <> 0 AND age(xid) > first_age AND (pg_xact_commit_timestamp_origin(xid)).roident = origin
     END), has_end OR EXISTS (SELECT FROM all_records WHERE age(xid) <= last_age) INTO has_start, has_end;
     IF has_start AND has_end AND NOT EXISTS (
@@ -116,7 +116,8 @@ BEGIN
   SELECT 'written', relation::text, NULL, min((r).at) FROM changes JOIN pg_class ON oid = relation
   WHERE relation IN (SELECT id FROM tables) OR origin <> 0 AND relkind = 'r'
     AND relnamespace::regnamespace::text NOT IN ('pg_catalog', 'spock') GROUP BY relation
-  -- A replicated commit with subtransactions may have changed any table that has delta-apply columns.
+  -- Spock may apply a delta in a subtransaction. So if a replicated commit has subtransactions, count every
+  -- table with delta-apply columns as written.
   UNION ALL SELECT 'written', t.name, NULL, min(r.at) FROM tables AS t, records AS r
   WHERE has_deltas AND record_type = 'COMMIT' AND description ~ 'subxacts:.*origin:' GROUP BY t.name
   UNION ALL SELECT 'deleted', (t).name, pg_temp.encode_wal_key(t, tuple), deletes.at FROM deletes

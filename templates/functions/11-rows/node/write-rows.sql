@@ -14,7 +14,7 @@ BEGIN
   CREATE TABLE IF NOT EXISTS plan_recovery.changes (repair text, xid xid8, at timestamptz, table_name text,
     key text[], old_row jsonb, new_row jsonb, is_undone boolean);
   REVOKE ALL ON SCHEMA plan_recovery FROM PUBLIC;
-  -- In a deadlock, the repair must time out before Postgres aborts the application's transaction.
+  -- Keep lock_timeout below deadlock_timeout, so that a deadlock aborts the repair, not the application.
   PERFORM set_config('lock_timeout', greatest(setting::int / 10, 1)::text, true)
   FROM pg_settings WHERE name = 'deadlock_timeout';
 END $$;
@@ -53,9 +53,10 @@ CREATE FUNCTION pg_temp.delete_rows(repair text, t tables) RETURNS void LANGUAGE
     t.name, pg_temp.build_unchanged_row_condition(t), t.whole_json, t.key_text))
   WHERE EXISTS (SELECT FROM staged WHERE new_row IS NULL) $$;
 
--- Applies a table's planned updates. An UPDATE fails if it swaps the values of a unique column, or sets an identity
--- column. The rows are then deleted and inserted again. A table lock keeps other writers from finding them missing
--- meanwhile. The ORDER BY forces all deletes to finish before the first insert.
+-- Applies a table's planned updates. A plain UPDATE cannot swap the values of a unique column, or set an
+-- identity column. If it fails for such a reason, the rows are deleted and inserted again. The table is
+-- locked meanwhile, so that other writers never find the rows missing. ORDER BY makes all deletes finish
+-- before the first insert.
 CREATE FUNCTION pg_temp.update_rows(repair text, t tables) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
   sample jsonb := new_row FROM staged WHERE old_row IS NOT NULL AND new_row IS NOT NULL LIMIT 1;

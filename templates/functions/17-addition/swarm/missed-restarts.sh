@@ -1,3 +1,3 @@
-# Does nothing on Swarm. A new node needs a restart to get its usual port back when it is opened to clients. Swarm
-# always replaces a container whose published port changes, so that restart cannot be missed.
+# An empty stand-in for a function that only systemd needs. There, a new node can miss the restart that moves it from
+# its temporary port to its usual port. Swarm never misses that restart: it replaces a container whose port changes.
 restart_nodes_and_retry_update() { :; }
