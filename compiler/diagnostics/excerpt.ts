@@ -3,7 +3,7 @@
 import stringWidth from 'string-width';
 import { escapeInvisible } from '../text/characters.ts';
 
-/** How much of a source line is shown, in UTF-16 units. A longer line is cropped around the error. */
+/** The width to which a long source line is cropped, and how much of it comes before the error, in UTF-16 units. */
 const maxWidth = 96;
 const before = 36;
 

@@ -42,7 +42,7 @@ export const valuesMarker = '# ---- values';
 /** The name under which the output of `plan review --digests` lists the shared runtime. */
 export const runtimeName = 'frame';
 
-/** Removes a script's header and its constants from the inventory. The remaining code is the same on every host. */
+/** Returns the code of a script that is the same on every host, by removing the header and the block of constants. */
 export function removeHeaderAndConstants(script: string): string {
   return script.slice(script.indexOf('\n\n')).replace(/^# ---- values\n(?:.+\n)*/mu, '');
 }
@@ -90,8 +90,8 @@ const functionsMarker = '# ---- functions\n';
 const emittedSections = new Map<string, readonly ScriptFunction[]>();
 
 /**
- * Joins a script's library functions into one text with headings. Also caches the list of functions, so that
- * splitScript need not parse that text.
+ * Joins a script's library functions into one text with headings. The list of functions is cached under that text, so
+ * that splitScript can look the list up instead of parsing the text.
  */
 export function joinFunctions(chapters: readonly Chapter<ScriptFunction>[]): string {
   const text = joinUnderHeadings(chapters);
@@ -139,6 +139,7 @@ export function stripValues(text: string): string {
 
 const stripValuesFromArray = memoize(stripValuesFromText);
 
+/** Does the work of stripValues, for a script's text or for a single array constant. */
 function stripValuesFromText(text: string): string {
   return text
     .replace(/^ *#.*\n/gmu, '')

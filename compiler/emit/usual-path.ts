@@ -44,9 +44,9 @@ const listPossibleCalls = memoize((code) =>
 export type Functions = ReadonlyMap<string, string>;
 
 /**
- * Lists the conditions that a script's own code declares with `# When:`. Such a condition counts as typical, even where
- * a library function marks it `# Rarely:`. For example, restoring a backup is normally rare, but typical if the
- * inventory says that every server is lost.
+ * Lists the conditions that are normal for this script: those in the `# When:` comments of its own code. They override
+ * a `# Rarely:` comment with the same condition in a library function. For example, restoring a backup is usually rare,
+ * but it is normal if the inventory says that every server is lost.
  */
 export function listExpectedConditions(main: string): readonly string[] {
   return main.match(/(?<=^ *# When: ).*/gmu) ?? [];

@@ -14,7 +14,7 @@ export type Inventory = Pick<
   'cluster' | 'notes' | 'orchestrator' | 'swarm' | 'systemd' | 'api' | 'before'
 > & {
   readonly hosts: readonly Host[];
-  /** A `revisionBump` of null stands for "none" in the inventory file. */
+  /** The recovery settings. If the inventory file sets `revisionBump` to "none", it is null here. */
   readonly recovery: Omit<Text['recovery'], 'revisionBump' | 'because'> & {
     readonly revisionBump: number | null;
     /** Why the recovery host was chosen. Omitted when unset, so that the digests of older inventories stay the same. */
@@ -161,6 +161,7 @@ function definePortField(service: string, standard: number) {
   return defineIntegerField(`TCP port for ${service}.`, { ...range, standard, unit: 'TCP port' });
 }
 
+/** Defines an inventory field for a timeout in seconds. `standard` is its default value. */
 function defineTimeoutField(wait: string, standard: number) {
   const range = { min: 1, max: 86400 };
   return defineIntegerField(`How long to wait for ${wait}.`, {

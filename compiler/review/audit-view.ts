@@ -66,6 +66,7 @@ export function buildAuditView(review: Review) {
   };
 }
 
+/** Returns the audit's groups of scripts that have any code for a reviewer to read. */
 function listNonEmptyAuditParts({ parts }: Review): readonly PartCode[] {
   return parts.filter(({ rest, usual }) => rest.lines + usual.lines > 0);
 }
@@ -156,6 +157,7 @@ function listPreflightChecksForAudit(examples: readonly PlanExample[], { scripts
   }));
 }
 
+/** Returns the path and the steps of each script that the audit shows as an example. */
 function listStepsForAudit(examples: readonly PlanExample[], { emitter, scripts }: Review) {
   return examples.map((example) => ({
     path: example.path,
@@ -196,7 +198,7 @@ function describeScriptKinds({ kinds }: CodePart) {
   }));
 }
 
-/** Returns one entry for the shared runtime and for each library folder, with a link and a line count. */
+/** Lists the shared code for the audit: the runtime, and each folder of functions. Each has a link and a line count. */
 function listSharedCodeForAudit({ unheaded, modules }: CodePart) {
   const linkTo = (piece?: Piece) => `${piece?.path}#${piece?.name}`;
   return [

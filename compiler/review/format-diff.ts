@@ -52,7 +52,10 @@ export function formatDiff(difference: Difference): string {
   return [...found, ...(without === '' ? [] : [`Compared${without.slice(1)}.\n`])].join('\n');
 }
 
-/** Says that these scripts' lists of changes cannot be compared, because an earlier release wrote no such lists. */
+/**
+ * Returns a notice that `plan diff` cannot compare what the given scripts do to a host. Scripts from an earlier release
+ * of plan contain no list of those changes.
+ */
 function formatMissingChangeLists(scripts: readonly string[]): readonly string[] {
   if (scripts.length === 0) return [];
   return [
@@ -61,13 +64,14 @@ function formatMissingChangeLists(scripts: readonly string[]): readonly string[]
   ];
 }
 
+/** Formats the commands by which only the new bundle changes a host, as `+` lines. */
 function formatNewChanges(changes: readonly NewChange[]): readonly string[] {
   return formatChangesByScripts(
     changes.map(({ text, scripts }) => ({ scripts, before: null, after: text })),
   );
 }
 
-/** Groups the added and removed changes by the scripts that have them. */
+/** Formats added and removed commands as `+` and `-` lines, under headings that name their scripts. */
 function formatChangesByScripts(
   changes: readonly Omit<Change, 'what' | 'name'>[],
 ): readonly string[] {

@@ -29,8 +29,8 @@ export function getChangeKey({ place, command }: Pick<Change, 'place' | 'command
 }
 
 /**
- * Returns one condition for a change that occurs several times. If the occurrences share conditions, those are joined
- * with "and". Otherwise, the innermost condition of each occurrence is taken, and these are joined with "or".
+ * Returns the condition to show for a change that the scripts make in several places. Conditions that all places share
+ * are joined with "and". If they share none, each place's innermost condition is used, joined with "or".
  */
 function mergeConditions(occurrences: readonly Change[]): string {
   const paths = occurrences.map(({ step, conditions }) => [

@@ -4,6 +4,7 @@
 def finding($level; $about; $what): {$level, $about, $what};
 def host_label: "\(.id) (\(if .id == $host then "this host" else .address end))";
 
+# Reports the state of one server's etcd. $old_hosts are the servers that still run the old cluster.
 def server_finding($verdict; $old_hosts):
   {
     leader: (if IN(.id; $old_hosts[]) then ["problem", "has a leader in the old cluster"] else ["ok", "has a leader"] end),
@@ -20,7 +21,7 @@ def server_finding($verdict; $old_hosts):
     + if .etcd == "closed" and .api != "409" and .id != $host and $verdict.state == "lost" then
         {remedy: "if a recovery has begun there (bash recover.sh --status), continue that recovery. Otherwise, if its data is intact, start it before you decide to recover"} else {} end;
 
-# A client host has no etcd member, so only its API shows whether its Control Plane runs. That API needs quorum.
+# Reports the state of one client host. It runs no etcd, so only its API is probed. The API needs quorum.
 def client_finding($verdict):
   (if .api == "200" then ["ok", "has a running Control Plane"]
     elif .apiPort == "closed" then ["problem", "is up, but its Control Plane is not listening", service_advice]
@@ -75,6 +76,7 @@ def alarm_finding:
     + {remedy: "the logs name the damaged member: stop its Control Plane, then on another server run bash recover.sh --reattach HOST"}
   else empty end;
 
+# Reports a backup path whose file system does not respond.
 def hanging_path_finding:
   finding("unknown"; "snapshot"; "the file system of \(.) does not respond, so no backup there was checked")
   + {remedy: "a recovery from a surviving server's own data needs no backup"};
@@ -94,6 +96,7 @@ def data_finding:
       + {remedy: "run triage.sh --limit 10 as root"}
     else empty end;
 
+# Reports each required program that is missing or does not run.
 def tool_findings:
   (.tools | to_entries[] | select(.value.state != "ok")
     | (.key | startswith("etcd")) as $is_etcd | (.key + if $is_etcd then " 3.6" else "" end) as $expected
@@ -125,8 +128,8 @@ def crash_finding:
   finding("unknown"; .name | split(".")[0]; "the \(.name) check crashed: \(.error)")
   + {remedy: "the crash says nothing about the cluster. Report it as a bug in plan"};
 
-# Omits the backup checks that never started. Backups are verified one at a time, so if several checks have
-# timed out, only the first of them was really running.
+# Returns the checks to report, without the backup checks that never started. Backups are verified one at a
+# time. So if several of those checks have timed out, all but the first were only waiting for their turn.
 def reportable_checks:
   . - (map(select(.status == null and (.name | startswith("snapshot.")))) | sort_by(.name | length, .) | .[1:]);
 

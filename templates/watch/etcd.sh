@@ -32,8 +32,8 @@ probe_endpoint() {
 }
 
 # Probes the etcd members, and sets HEALTH, VOTERS, UNKNOWN_MEMBERS and HEALTHY_URL (a healthy member's client URL).
-# Asks the local member first if it is healthy, because in a split brain the other members may belong to another
-# cluster. LOCAL_CLUSTER_ID is set only if the local member has supplied the member list.
+# Prefers the member list of this host's etcd, if healthy: in a split brain, the others may belong to another cluster.
+# Sets LOCAL_CLUSTER_ID only if the list has come from this host's etcd.
 load_etcd_member_health() {
   local results host state client_url peer_url response members
   local -a local_peers=() healthy_peers=() other_peers=()

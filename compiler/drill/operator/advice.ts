@@ -66,7 +66,10 @@ function getHostOutcome({ notes }: Pick<Context, 'notes'>, host: string) {
   return notes.incident.hosts.find(({ id }) => id === host)?.outcome;
 }
 
-/** Whether a host's data is lost for good: the host is retired, or is a new machine that has not joined yet. */
+/**
+ * Whether a host's data is lost for good. That is so if the host is retired, or if a new machine has replaced it and
+ * has not joined the cluster yet.
+ */
 export function hasLostDisk(situation: Pick<Context, 'notes'>, host: string): boolean {
   const { incident, recoveryHost } = situation.notes;
   const wasRolledBack = host === incident.firstHost && host !== recoveryHost;
@@ -89,8 +92,8 @@ function createRemovalStep(situation: Context, hosts: readonly string[], flag = 
 }
 
 /**
- * Returns the step that continues the recovery on `host`. If that host no longer exists, returns the alternative that
- * the script has printed. Throws if the script has printed no alternative.
+ * Returns the step that continues the recovery on `host`. If `host` no longer exists, returns the step that the
+ * script's output suggests for that case. Throws if the output suggests none.
  */
 function continueOnHost(situation: Context, host: string, printed = createRecoverStep(host)): Step {
   if (getHostOutcome(situation, host) !== 'gone') return printed;
@@ -124,8 +127,8 @@ const fixes: readonly (readonly [RegExp, Remedy])[] = [
   [
     /then add --fenced (\S+)/u,
     (situation, hosts) => {
-      // Do not power off the host that the operator is on. If --fenced names this host, the name refers to the old
-      // machine that has been replaced.
+      // Never power off the host that the operator is on. If --fenced names that host, it means the host's old machine,
+      // and the operator is on its replacement.
       for (const host of hosts.split(',')) if (host !== situation.step.host) powerOff(host);
       return retryWithOption(situation, '--fenced', hosts);
     },
@@ -352,14 +355,15 @@ const endsWithNextStep = ({ status, output }: Situation): boolean =>
   status === 0 || (!output.includes('ERROR: ') && getClosingLine(output).startsWith('Next: '));
 
 /**
- * Makes the operator finish its postponed steps before it goes to the next host. However, advice to replace, retire or
- * join a host is followed first.
+ * Sends the scripted operator back to any steps that it has postponed, before it moves on to the next host. Does not
+ * apply if the script's last line says to replace, retire or join a host, because that is more urgent.
  */
 const resumePostponedSteps: Rule = ({ later, output }) => {
   const isUrgent = /run: bash recover\.sh --(replace|retire|join) /u.test(getClosingLine(output));
   return later.length > 0 && !isUrgent ? [] : undefined;
 };
 
+/** Returns the operator's reaction to the "Fix:" line of a failed script. Throws if no known reaction matches. */
 function followErrorAdvice(situation: Context): Reaction {
   const { status, output } = situation;
   const errors = output.match(/^ERROR: .*\nFix: .*/gmu);

@@ -65,7 +65,7 @@ export function listHostRequirements({ tools = [], cluster, recovery }: Plan): r
 
 /** Lists warnings for the runbook about inventory settings that differ from their defaults. */
 export function listSettingWarnings({ cluster, recovery }: Plan) {
-  // With systemd, the verify script ignores the setting `restart`, so that setting needs no warning.
+  // Warn about the setting `restart` only on Swarm. On systemd, the verify script ignores it.
   const restart = cluster.orchestrator === 'swarm' ? recovery.restart : null;
   return [
     {

@@ -108,8 +108,8 @@ require_valid_certificates() {
   done
 }
 
-# Prints advice on replacing a bad certificate and its key. The advice is never to restore a whole backup, which would
-# discard this host's newer etcd data. Besides, the scripts refuse to restore while the cluster has quorum.
+# Prints advice on replacing a bad certificate and its key. It never suggests restoring a whole backup. That would
+# discard this host's newer etcd data, and the scripts refuse to restore while the cluster has quorum.
 get_certificate_repair_advice() {
   local directory="$1" name="$2"
   local record="${DATA_DIR}/plan-recovery/backup" archive=''

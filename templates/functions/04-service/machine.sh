@@ -19,8 +19,8 @@ require_host_address() {
   require_hairpin_nat
 }
 
-# Exits if /etc/machine-id differs from the inventory's ID for this host. There are two exceptions, both for replacement
-# machines. A machine without credentials is not checked, and the ID saved by record_machine_id is accepted too.
+# Exits if /etc/machine-id differs from the inventory's ID for this host. A replacement machine passes in two cases: it
+# has no etcd credentials yet, or record_machine_id has saved its ID.
 require_machine_id() {
   local actual='missing' recorded='none'
   if [[ -z "${MACHINE_ID}" ]] || ! has_generated_config .; then return; fi
@@ -96,7 +96,7 @@ print_host_if_at_addresses() {
   if has_match -xF "${addresses}" <<<"${ip_addresses}"; then echo "${host}"; fi
 }
 
-# Prints the argument `advice`, which suggests removing a host, unless that host's original machine is known to be up.
+# Prints the given advice to remove a host. Prints nothing if the host's original machine is known to be up.
 print_host_removal_advice() {
   local host="$1" advice="$2"
   if ! is_old_machine_up "${host}"; then printf '%s\n' "${advice}"; fi

@@ -26,8 +26,8 @@ exit_if_done() {
 }
 
 # Succeeds if this bundle may continue the recovery with the given ID. The recovery must have begun on RECOVERY_HOST,
-# with this bundle or with a bundle that differs only in its timeouts. Changing a timeout changes a bundle's ID (PLAN),
-# but not its digest PLAN_FAMILY. So each new recovery ID includes that digest.
+# with this bundle or with one that differs only in its timeouts. Such bundles have different IDs (PLAN), so they are
+# recognized by PLAN_FAMILY: a digest that ignores timeouts, and is part of every new recovery ID.
 is_recovery_of_this_bundle() {
   local recovery_id="$1"
   [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ ]] \
@@ -42,8 +42,8 @@ generate_recovery_id() {
   echo "${RUN_DIR##*/}.${PLAN_FAMILY}${random}"
 }
 
-# Sets PLAN, the bundle's ID, to the ID of the bundle that began the current recovery. Recovery directories are named
-# after PLAN. So a bundle that was recompiled with other timeouts needs the earlier ID to continue that recovery.
+# Lets a bundle that was recompiled with other timeouts continue the current recovery. Sets PLAN, this bundle's ID, to
+# the ID of the bundle that began the recovery, because the recovery's directory is named after that ID.
 use_bundle_id_of_current_recovery() {
   local directory
   directory=$(get_current_recovery_dir plan-recovery)
@@ -65,8 +65,8 @@ select_latest_recovery_dir() {
   RUN_DIR="plan-recovery/${PLAN}-${latest}"
 }
 
-# Sets RUN_DIR to the directory of the latest recovery on this host, provided that this bundle began it. Otherwise uses
-# this bundle's highest-numbered recovery directory.
+# Sets RUN_DIR to the directory of this host's most recent recovery. If another bundle began that recovery, or if there
+# is none, uses the highest-numbered recovery directory of this bundle instead.
 select_current_recovery_dir() {
   use_bundle_id_of_current_recovery
   RUN_DIR=$(get_current_recovery_dir plan-recovery)
@@ -76,8 +76,8 @@ select_current_recovery_dir() {
 # Sets RUN_DIR to the directory for a new recovery, by adding 1 to the number at the end of its name.
 select_next_recovery_dir() { RUN_DIR="plan-recovery/${PLAN}-$((${RUN_DIR##*-} + 1))"; }
 
-# Exits unless any rollback on this host has finished, and no cluster from an unfinished recovery is running. Sets
-# RUN_DIR for phase 1, which continues the latest recovery. If that recovery has reached phase 4, a new one begins.
+# Exits unless any rollback on this host has finished, and any cluster that an unfinished recovery has restored is down.
+# Sets RUN_DIR for phase 1: to the latest recovery, or to a new one if the latest has already reached phase 4.
 select_recovery_dir_for_phase_1() {
   local state
   select_latest_recovery_dir
@@ -93,8 +93,8 @@ select_recovery_dir_for_phase_1() {
   if ((${OPTIONS[--incident]:-0} > ${RUN_DIR##*-})); then RUN_DIR="plan-recovery/${PLAN}-${OPTIONS[--incident]}"; fi
 }
 
-# Exits if another server is serving the cluster that this recovery has restored. That cluster then has quorum without
-# this host, so no new recovery is needed. The operator only has to wait for this host to start.
+# Exits if the cluster that this recovery has restored is running on another server. The cluster then has quorum, so a
+# new recovery is unnecessary: the operator only has to wait for this host's Control Plane to start.
 require_restored_cluster_down() {
   local host
   host=$(find_server_in_restored_cluster "${RUN_DIR##*/}")
@@ -114,8 +114,8 @@ find_server_in_restored_cluster() {
   for host in ${serving}; do
     if ! published=$(ETCDCTL_ENDPOINTS="${CLIENT_URL_OF["${host}"]}" \
       retry_once get_recovery_id_from_etcd 2>"${SCRATCH}/error"); then
-      # Skip a server that rejects this host's credentials: it belongs to a different cluster, because the restored
-      # cluster accepts them. Also skip the server if this host has no credentials with which to ask.
+      # The restored cluster accepts this host's credentials, so a server that rejects them is in another cluster. Skip
+      # such a server. Skip it too if this host's credential files are missing.
       if has_match -iE "${other_cluster}" "${SCRATCH}/error"; then continue; fi
       die 75 "could not read whether etcd on ${host} belongs to the restored cluster: $(<"${SCRATCH}/error")" \
         'run this script again in a minute'
@@ -161,8 +161,8 @@ get_host_of_recovery() {
   printf '%s\n' "${without_cluster%-*-*}"
 }
 
-# Prints which server was the recovery host in the latest recovery that this host took part in, or nothing. If that
-# recovery's `id` file has been deleted, this falls back on the names of the recovery directories.
+# Prints the recovery host of the latest recovery that this host took part in, or nothing. That recovery is found by its
+# `id` file. If the file has been deleted, any recovery directory of this bundle is used instead.
 get_latest_recovery_host() {
   local directory host
   directory=$(get_current_recovery_dir "${DATA_DIR}/plan-recovery")
@@ -173,8 +173,8 @@ get_latest_recovery_host() {
   done
 }
 
-# Sets HOST and RECOVERY_HOST in a script that all hosts share. By default, RECOVERY_HOST is taken from this host's
-# latest recovery.
+# Sets HOST and RECOVERY_HOST, for a script that can run on any host. RECOVERY_HOST defaults to the recovery host of the
+# latest recovery that this host took part in.
 select_hosts_of_current_recovery() {
   local recorded
   select_local_host
@@ -190,8 +190,8 @@ is_unfinished_recovery_dir() {
   if [[ ! -e "${directory}/before/etcd" ]]; then return 1; fi
   state=$(get_recovery_state "${directory}") || abort
   if [[ "${state}" == 'cleared' ]]; then
-    # Earlier releases did not record that a host had rejoined, so its data is inspected instead. The host has not
-    # rejoined if it has no etcd WAL, or is still configured as a client.
+    # Check the host's data to see whether it has rejoined, because earlier releases left no marker file for that. The
+    # recovery is unfinished if the host has no etcd WAL, or is still configured as a client.
     [[ ! -d etcd/member/wal ]] || {
       [[ -s generated.config.json ]] && is_true -Rs '[fromjson? | .etcd_mode?] == ["client"]' generated.config.json
     }

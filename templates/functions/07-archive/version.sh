@@ -38,7 +38,8 @@ require_compatible_version() {
   fi
 }
 
-# Exits because a newer Control Plane may upgrade the etcd data. With --allow-upgrade, it only warns.
+# Exits with the given problem, or only warns if --allow-upgrade was given. Called if the Control Plane may be newer
+# than the etcd data, which it could then upgrade.
 require_allow_upgrade_option() {
   local expected="$1" problem="$2"
   local alternative='To upgrade instead, add --allow-upgrade'

@@ -13,7 +13,7 @@
   + ([("accepted baselines cleared holds losses promotions quarantine removed repairs restore retired schemas",
       "set-up timelines verdicts" | . / " ")[]
     as $folder | {($folder): below("plan-recovery/\($folder)/")}] | add)
-# Ignore a quarantine whose saved creation time differs from the instance's. An instance that was removed and
-# added again has the same id, but must not inherit the old quarantine.
+# Keep a quarantine only if the `created_at` saved with it matches the instance's. An instance that was
+# removed and added again has the same id, but must not inherit the old quarantine.
 | .quarantine as $records | .quarantine = [.instances[] | ($records[.id] | values) as $record
   | select($record.created_at == .created_at) | . + $record]

@@ -8,14 +8,15 @@
 #   repair             a description of the rows that may be missing as a result
 include "expectations";
 
+# Quotes a value as a SQL string literal.
 def literal: if . == null then "NULL" else "\u0027\(gsub("\u0027"; "\u0027\u0027"))\u0027" end;
 # Wraps a SQL statement so that Spock does not replicate it to the other nodes.
 def unreplicated: "SET spock.enable_ddl_replication = off; \(.)";
 
-# Returns the replication sets that contain $table on a node. For a partitioned table, `default_insert_only` counts
-# as `default`. Spock picks either, depending on how the table was created, and rows replicate according to the
-# partitions' sets anyway. A partitioned table in no set at all is still a problem, because Spock would not copy
-# its partitions to a new node.
+# Reads a node's metadata, and returns the replication sets that contain $table. For a partitioned table,
+# `default_insert_only` is returned as `default`. Spock picks either set, depending on how the table was
+# created. The choice is harmless, because only the partitions' sets decide which rows replicate. A
+# partitioned table does need some set, or Spock would not copy its partitions to a new node.
 def membership($table): . as $node_metadata | .tables[$table] | values
   | if $node_metadata.parents[$table] then map(.set |= sub("^default_insert_only$"; "default")) | unique else . end;
 
@@ -23,7 +24,7 @@ def membership($table): . as $node_metadata | .tables[$table] | values
 def expect_table($node; $table): .metadata as $metadata | ($metadata[$node] | membership($table)) as $now
   | if is_rebuilt($node) then
       first((saved_value($node; .tables[$table]) | {sets: ., is_certain: true}),
-        # A row filter is often specific to its node, so a filter taken from another node is only a suggestion.
+        # Else copy another node's sets. A row filter makes that uncertain, as filters often differ by node.
         ($metadata[model_nodes($node)].tables[$table] | values | {sets: ., is_certain: all(.filter == null)}))
     else
       [$metadata[original_nodes] | membership($table)] as $all
@@ -62,9 +63,9 @@ def replication_set_drift: rebuilt_nodes as $node | .metadata[$node].sets as $no
   | {$node, kind: "set", is_certain: true, text: "the replication set \($set) on \($node) is missing or differs",
     sql: "SELECT spock.repset_\(if $now[$set] then "alter" else "create" end)(\($set | literal), \($actions | map(tostring) | join(", ")));"};
 
-# True if $node should subscribe to the replication set $set of $provider. When the Control Plane adds a node, that
-# node's subscriptions get only the default sets, in both directions. The last backup shows which other sets a
-# subscription needs. Without such a backup, the subscriptions between surviving nodes are the model.
+# True if $node should subscribe to the replication set $set of $provider. The metadata saved at the last
+# backup decides. If there is none, the surviving nodes' subscriptions to each other decide. This matters
+# because the Control Plane gives only the default sets to the subscriptions to and from a new node.
 def should_subscribe($node; $provider; $set):
   if .saved_metadata[$node].subscriptions[$provider] and .saved_metadata[$provider].sets[$set] then
     any(.saved_metadata[$node].subscriptions[$provider].sets[]; . == $set)
@@ -73,7 +74,7 @@ def should_subscribe($node; $provider; $set):
     | any(.metadata[].tables[][]; .set == $set) and ($others == [] or IN($set; $others[].sets[]))
   end;
 
-# Finds the replication sets that a subscription to or from a rebuilt node lacks.
+# Finds the replication sets that are missing from a subscription, if either of its nodes was rebuilt.
 def subscription_drift: nodes as $node | (.metadata[$node].subscriptions | to_entries[]) as {key: $provider, $value}
   | select(.metadata[$provider] and (is_rebuilt($node) or is_rebuilt($provider)))
   | ((.metadata[$provider].sets | keys) - $value.sets)[] as $set | select(should_subscribe($node; $provider; $set))
@@ -82,9 +83,9 @@ def subscription_drift: nodes as $node | (.metadata[$node].subscriptions | to_en
     sql: "SELECT spock.sub_add_repset(\($value.name | literal), \($set | literal));",
     repair: "\($node) may be missing rows of \($provider), because it did not subscribe to the set \($set)"};
 
-# Finds the sequences that have restarted on a rebuilt node, because copying a node does not copy their values. Each
-# node usually takes its values from a separate range. If no backup has recorded a sequence, the lost node's
-# range is unknown, so the suggested statement starts a new range far above all values in use.
+# Finds the sequences that have started over on a rebuilt node, and suggests SQL to advance them. Copying a
+# node does not copy sequence values. Each node usually has its own range of values, which a backup records.
+# Without a backup, the SQL starts a new range far above all values in use.
 def sequence_drift: rebuilt_nodes as $node
   | (.metadata[$node].sequences | to_entries[]) as {key: $name, value: $now}
   | [expected_sequence($node; $name)][0] as $before
@@ -113,6 +114,7 @@ def view_drift: rebuilt_nodes as $node | (.metadata[$node].views[] | select(.is_
   | {$node, kind: "view", is_certain: true, text: "the materialized view \($name) on \($node) is empty",
     sql: ("REFRESH MATERIALIZED VIEW \($name);" | unreplicated)};
 
+# Finds the Postgres extensions that a rebuilt node lacks.
 def extension_drift: rebuilt_nodes as $node
   | (first(saved_value($node; .extensions), .metadata[model_nodes($node)].extensions)
     - .metadata[$node].extensions)[]

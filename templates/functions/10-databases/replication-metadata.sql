@@ -32,8 +32,8 @@ WITH relations AS (
       'columns', CASE WHEN set_att_list[1] = set_att_list[2] THEN NULL ELSE set_att_list END, -- see set-column-lists.sql
       'filter', pg_get_expr(set_row_filter, set_reloid)) ORDER BY set_name) AS sets
     FROM spock.replication_set_table JOIN spock.replication_set USING (set_id)
-    -- Switch to the user's search path, so that row filters are printed as earlier backups saved them, and can
-    -- be compared. The switch is safe, because it takes effect only after this query has been parsed.
+    -- Print row filters with the user's search path, as earlier backups did, so that the texts can be
+    -- compared. Changing the path here is safe, because this query has already been parsed by then.
     WHERE (SELECT set_config(name, reset_val, true) FROM pg_settings WHERE name = 'search_path') IS NOT NULL
     GROUP BY 1),
   consumers AS (

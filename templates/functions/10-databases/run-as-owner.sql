@@ -30,9 +30,9 @@ CREATE FUNCTION pg_temp.run_as_owner(relation regclass, columns text, statement 
 LANGUAGE plpgsql AS $$
 DECLARE owner regrole; needs_bypass boolean; paths text[];
 BEGIN
-  -- The table owner's functions run with the default search path, as under Spock. If the owner is a superuser,
-  -- the statement itself is parsed with only pg_catalog and pg_temp, so that no other user can replace a
-  -- built-in.
+  -- Choose two search paths. The owner's functions get the default path, as they do under Spock. So does
+  -- the statement, unless the owner is a superuser. The statement then gets only pg_catalog and pg_temp, so
+  -- that no other user can override a built-in.
   SELECT relowner, relforcerowsecurity AND NOT (rolbypassrls OR rolsuper),
     ARRAY[CASE WHEN rolsuper THEN 'pg_catalog, pg_temp' ELSE usual END, usual] INTO owner, needs_bypass, paths
   FROM pg_class JOIN pg_roles ON pg_roles.oid = relowner, pg_settings,

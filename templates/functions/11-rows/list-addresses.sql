@@ -1,6 +1,6 @@
--- Returns {NODE: {id, dsn}} for every Spock node that this node knows. The local node's own DSN may be stale, because
--- the Control Plane updates only the DSNs that subscriptions use. So the local DSN is built from a provider's DSN,
--- which has the right certificate paths, plus the local host and port.
+-- Returns {NODE: {id, dsn}} for every Spock node that this node knows. The DSN that this node stores for
+-- itself may be stale, because the Control Plane updates only the DSNs of subscriptions. So this node's DSN
+-- is built instead: a provider's DSN supplies the certificate paths, and the local host and port are added.
 WITH providers AS (
   SELECT sub_origin, regexp_replace(if_dsn, '(^| )(ssl)?password *= *(''[^'']*''|[^ ]*)', '', 'g') AS dsn
   FROM spock.subscription JOIN spock.node_interface ON if_id = sub_origin_if)

@@ -1,10 +1,14 @@
-# Tells the operator which instance of a held node is promoted, or why the node stays read-only and what to do next.
-# Reads the result of decide-hold.jq. --replace is suggested only for the hosts in $replaceable, because the others are
-# known to be up. The outcome `diverged` is left to describe-choice.jq.
+# Tells the operator what happens to a held node: which instance is promoted, or why the node stays
+# read-only and what to do next. Reads the result of decide-hold.jq. Prints nothing if the instances have
+# diverged, because describe-choice.jq explains that case. $replaceable lists the hosts for which --replace
+# may be suggested. All other hosts are known to be up.
 def names: map("\(.id) on \(.host)") | join(", ");
+# Joins the hosts of some instances with commas, as --replace expects them.
 def hosts: map(.host) | unique | join(",");
+# Describes an instance: its host, its timeline and the time of its last commit.
 def describe: "\(.id) on \(.host): timeline \(.state.timeline), last commit "
   + ([.state.commits[]? | tonumber | floor] | if . == [] then "unknown" else max | todate end);
+# Warns of what is lost if a node is promoted without the given instances.
 def describe_loss: "Commits that only \(names) has will be missing from the primary. Its data is set aside, not rewound";
 # Says why an instance has not finished replaying its WAL.
 def describe_wait: {RecoveryApplyDelay: "it is delayed by recovery_min_apply_delay",

@@ -1,7 +1,8 @@
--- Runs on the instance that is being promoted. Returns {NODE: {has_slot, position, last_commit}} for each other node:
---   has_slot      whether the slot for NODE exists under its temporary name, plan_recovery_NODE
+-- Runs on an instance that is being promoted. Returns {NODE: {has_slot, position, last_commit}} for each
+-- other node of the database:
+--   has_slot      whether NODE's slot exists under its temporary name, plan_recovery_NODE
 --   position      the end of this instance's WAL
---   last_commit   the time of this instance's last commit that did not come from another node
+--   last_commit   the time of the last commit that originated on this instance's own node
 WITH own AS (
     SELECT coalesce(max(c.timestamp) FILTER (WHERE c.roident = 0), min(c.timestamp), now()) AS last_commit
     FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,

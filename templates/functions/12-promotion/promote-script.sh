@@ -1,14 +1,14 @@
-# These functions run promote.sh if it may have work to do. No other script promotes a replica.
+# These functions run promote.sh whenever it may be needed. It is the only script that promotes a replica.
 
-# Runs the promote script if a node is held, an instance is quarantined, or a promotion is unfinished. This host's files
-# are checked first, because that is faster than asking etcd, and a held node accepts no writes while it waits.
+# Runs promote.sh if a node is held, an instance is quarantined, or a promotion is unfinished. Looks for marker files on
+# this host before asking etcd, which is slower. Speed matters, because a held node accepts no writes.
 run_promote_script_if_needed() {
   local records
   if has_any_file plan-recovery/{holds,stopped}/*; then records='local'; else records=$(list_promotion_keys); fi
   if [[ -n "${records}" ]]; then run_promote_script --apply; fi
 }
 
-# Runs the promote script if etcd lists an unfinished promotion. No further instance is promoted.
+# Runs promote.sh to finish the promotions that etcd lists as unfinished. It begins no new promotion.
 resume_unfinished_promotions() {
   local records
   records=$(read_etcd get --prefix --keys-only plan-recovery/promotions/)

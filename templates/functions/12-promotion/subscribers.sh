@@ -49,17 +49,17 @@ resume_subscribers() {
     resume_subscriber "${scope}" "${peer}" "${name}" "${own}" "${theirs}" "${progress}" "${slots}"
     resumed+=("${pair}")
   done </dev/null
-  # Look for skipped commits only after every slot has its normal name again. The check needs replication in both
-  # directions, and two promoted nodes each have a renamed slot for the other.
+  # Check for skipped commits only after the loop above has restored every slot's name. The check needs replication in
+  # both directions. If two nodes were promoted, both directions are blocked by a renamed slot until then.
   for pair in "${resumed[@]}"; do
     read -r scope peer own theirs _ <<<"${pair}"
     record_skipped_commits "${scope}" "${peer}" "${name}" "${own}" "${theirs}"
   done </dev/null
 }
 
-# Finds the subscribers that can resume replication from a promoted node now. Prints the database's name in Postgres,
-# and then the result of jq_plan_subscriptions. First waits, up to a deadline, for the primaries of the promoted nodes
-# and of the nodes with an instance on this host.
+# Finds the subscribers that can now resume replication from a promoted node. Prints the database's name in Postgres,
+# and then the result of jq_plan_subscriptions. First waits, up to a deadline, until these nodes have a primary: each
+# promoted node, and each node with an instance on this host.
 list_resumable_subscribers() {
   local database="$1" records="$2"
   local description fields name instances deadline metadata plan
@@ -98,8 +98,8 @@ resume_subscriber() {
   local scope="$1" peer="$2" name="$3" own="$4" theirs="$5" progress="$6" slots="$7"
   local database="${scope%%:*}" sql slot
   slot=$(jq -r --arg node "${scope#*:}" '.[$node].slot // empty' <<<"${progress}")
-  # If the slot already has its normal name, the subscriber's position is right and must stay. Either an earlier run has
-  # corrected the position, or the subscriber has been added again as a new copy.
+  # Correct the subscriber's position only while its slot is still renamed. A slot with its normal name needs no
+  # correction: an earlier run has already made it, or the subscriber has been added again as a new copy.
   if [[ -n "${slot}" ]] && ! is_listed "${slot}" "${slots}"; then
     info "Resuming replication from ${scope} to ${peer}"
     correct_subscriber_position "$@"
@@ -147,9 +147,10 @@ set_subscription_resume_lsn() {
   run query_instance "${database}" "${theirs}" "${name}" "${sql}"
 }
 
-# Records the commits that were skipped when replication resumed between a promoted node and another node (the peer):
-#   - the promoted node can miss commits, because the peer does not resend what the old primary had confirmed
-#   - the peer can miss commits, because a replica's copy of a slot skips them until it has built a consistent snapshot
+# Records the commits that were skipped when replication resumed between a promoted node and another node (the peer).
+#   - The promoted node can miss commits that its old primary had confirmed, because the peer does not resend them.
+#   - The peer can miss commits, because its slot was copied to the promoted replica. A copied slot skips commits until
+#     it has built a consistent snapshot.
 # If a node does not answer, the promotion stays marked as unfinished in etcd, so that a later script checks again.
 record_skipped_commits() {
   local scope="$1" peer="$2" name="$3" own="$4" theirs="$5"
@@ -170,9 +171,9 @@ record_skipped_commits() {
   save_promotion_progress "${scope}" "${record}"
 }
 
-# Prints the end of a period in which a subscriber may have skipped a provider's commits. The period begins at the
-# argument `after`, and ends just before the next commit that was applied from that provider. The arguments `from` and
-# `to` are the primaries of the provider and of the subscriber. Fails unless both answer and the subscriber catches up.
+# Prints the time up to which a subscriber may have skipped a provider's commits. That time is just before the first
+# commit from the provider that the subscriber has applied since the time `after`. `from` is the provider's primary, and
+# `to` is the subscriber's. Fails if either does not answer, or if the subscriber does not catch up.
 find_end_of_skipped_commits() {
   local database="$1" name="$2" provider="$3" from="$4" to="$5" after="$6"
   local sql caught_up

@@ -23,10 +23,10 @@ delete_old_data_set_aside_keys() {
   for host in ${hosts//,/ }; do run etcdctl_timed del "plan-recovery/cleared/${host}"; done
 }
 
-# Prints nothing once this host has set aside the data of its dropped instances. Until then, prints:
-#   - on the recovery host, the directories to move
-#   - on any other host, the databases that are waiting for this host to confirm the move in etcd
-# The recovery host need not confirm anything, because the script that re-adds instances runs there and sees the disk.
+# Prints what is left to do about the data of this host's dropped instances, or nothing once that data is set aside:
+#   - on the recovery host, the directories that still have to be set aside
+#   - on any other host, the databases that are waiting for this host's confirmation in etcd
+# The recovery host needs no confirmation, because the script that re-adds instances runs there and sees the disk.
 list_pending_instance_cleanup() {
   local records="$1"
   if [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then
@@ -36,8 +36,8 @@ list_pending_instance_cleanup() {
   fi
 }
 
-# Prints the directories of this host's dropped instances. Checks each database's current spec as well as etcd's list of
-# removed hosts. That list alone proves nothing, because it is written before the removal request, which may fail.
+# Prints the directories of this host's dropped instances. An instance counts as dropped only if it is gone from its
+# database's spec. etcd's list of removed hosts is not enough, because it is written before the removal, which may fail.
 list_dropped_instance_directories() {
   local records="$1"
   local databases database directories spec

@@ -1,10 +1,12 @@
-# Lists everything that could prevent adding a node to a database. $survivors is the number of its other nodes. Reads
-# the database, the API's list of hosts, and each instance's result of SQL_FIND_REBUILD_BLOCKERS. To the problems that
-# the instances have found, it adds any problems in the spec or on the hosts.
-# $has_scripts is false before Control Plane 0.8, and $offset is the UTC offset of the Control Plane.
+# Lists everything that could prevent adding a node to a database: problems in its spec, on its hosts, or
+# found by its instances. Reads the database, the API's list of hosts, and each instance's result of
+# SQL_FIND_REBUILD_BLOCKERS. $survivors is the number of the database's other nodes. $offset is the Control
+# Plane's UTC offset. $has_scripts is false if the Control Plane is older than 0.8.
 include "slot-names";
 
+# Builds an entry for a problem that will make the copy of a node fail.
 def blocking($text): {$text, is_blocking: true};
+# Builds an entry for a problem that may make the copy of a node fail.
 def risk($text): {$text, is_blocking: false};
 
 input as {$id, $spec} | input as $hosts | [input[].result] as $results | [$results[] | objects] as $answers
@@ -23,9 +25,9 @@ input as {$id, $spec} | input as $hosts | [input[].result] as $results | [$resul
   def find_old_control_plane_risk: select($has_scripts == false)
     | risk("before 0.8, the Control Plane copies only the roles in database_users, and restores no partitioned table or row filter: upgrade it");
 
-  # Warns if Postgres and the Control Plane have different time zones. A new node is copied from one survivor, and
-  # replication from each other survivor begins at a timestamp. The Control Plane sends that timestamp without a
-  # time zone, so Postgres would misread it.
+  # Warns if Postgres and the Control Plane have different time zones. A new node is copied from one
+  # surviving node, and then replicates from the others, starting at a timestamp. The Control Plane sends
+  # that timestamp without a time zone, so Postgres would misread it.
   def find_time_zone_risk: select($survivors > 1) | $answers[].offset | select(. != null and . != $offset)
     | risk("the time zone of Postgres is \(.) and that of the Control Plane \($offset), so copying a node can stall for hours: "
       + "give all hosts one time zone, and run ALTER ROLE pgedge SET timezone to it on each node");

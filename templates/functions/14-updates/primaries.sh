@@ -15,9 +15,9 @@ run_sql_on_primaries() {
     "${database_file}" - <<<"${answers}"
 }
 
-# Drops orphaned slots and renames misnamed ones, after the given nodes (separated by commas or newlines) have been
-# removed or added. That is needed only if Spock and the Control Plane spell the database's name differently in slot
-# names.
+# Fixes the replication slots after nodes have been removed or added: drops orphaned slots, and renames misnamed ones.
+# Such slots arise only if Spock and the Control Plane spell the database's name differently in slot names. `nodes`
+# lists the removed or added nodes, separated by commas or newlines.
 fix_misnamed_replication_slots() {
   local database="$1" nodes="$2"
   local directory="${SHARED_SCRATCH}/databases/${database}"

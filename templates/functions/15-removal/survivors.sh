@@ -27,9 +27,9 @@ get_survivor_progress() {
   done
 }
 
-# Queries the replication progress of a primary. Retries, because the API can list a restarted primary before its host
-# name resolves again, and a failed query would block the removal. Retrying is pointless with --accept-divergence, or
-# after another surviving node has timed out, so only one attempt is made then.
+# Queries a primary's replication progress, and retries, because a failed query would block the removal of a lost host.
+# A query can fail just after a restart, when the API lists the primary but its host name does not resolve yet. Tries
+# only once if retrying is pointless: with --accept-divergence, or after another surviving node has timed out.
 poll_replication_progress() {
   local database="$1" instance="$2"
   local awaited="${instance} to answer"
@@ -48,8 +48,8 @@ probe_replication_progress() {
     >"${SCRATCH}/query-result" 2>"${SCRATCH}/query-error" && echo yes || echo no
 }
 
-# Compares how much each surviving node has received from the lost nodes, and writes the result to progress.json (see
-# jq_compare_progress). The survivors are the nodes in removal.json, the request that removes the lost hosts.
+# Compares how much each surviving node has received from the lost nodes. Writes the result of jq_compare_progress to
+# progress.json. Takes the surviving nodes from removal.json, the API request that will remove the lost hosts.
 compare_surviving_nodes() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"
@@ -70,8 +70,8 @@ compare_surviving_nodes() {
   fi >"${directory}/progress.json"
 }
 
-# Reports every difference in what the surviving nodes have received from the lost nodes. Exits if a difference cannot
-# be determined or repaired, unless the operator has accepted divergence for that database.
+# Reports whether the surviving nodes of each database have received different commits from its lost nodes. Exits if the
+# nodes cannot be compared or repaired, unless --accept-divergence names that database.
 require_comparable_survivors() {
   local databases=("$@")
   local database directory nodes findings finding unknown=''
@@ -132,9 +132,9 @@ repair_surviving_nodes() {
   fi
 }
 
-# Leaves the rows of the surviving nodes as they are, and saves any differences in etcd for verification to report. Also
-# deletes etcd's list of the commits that each node has missed. That list would mislead, because a new copy of a
-# survivor would lack the same commits without being listed.
+# Carries out --accept-divergence: changes no rows, and saves any differences between the surviving nodes in etcd, for
+# verification to report. Also deletes etcd's list of the commits that each node has missed. The list would become wrong
+# once a surviving node is copied: the copy would lack the same commits, but the list would not say so.
 accept_node_divergence() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"

@@ -36,9 +36,9 @@ list_patroni_members() {
     <<<"${records}"
 }
 
-# To save time, the databases are checked early, while the script waits for stale Patroni leases to expire. This
-# function prints the early reports that are still valid. A report is dropped if its database was BROKEN or still
-# catching up. All reports are dropped if a Patroni member or leader has changed since.
+# Prints the database reports that are still valid after the wait for stale Patroni leases. The reports were made during
+# that wait, to save time. A report is dropped if its database was BROKEN or still catching up. All reports are dropped
+# if a Patroni member or leader has changed in the meantime.
 filter_still_valid_reports() {
   local reports="$1" members_before="$2" records="$3"
   local members

@@ -1,5 +1,6 @@
 # Prints the final table of the databases, and adds their verdicts to the event log and the summary.
 
+# Prints a table of the databases' statuses, from their verification reports. Also logs and summarizes the statuses.
 report_databases() {
   local reports="$1"
   local table line events summary

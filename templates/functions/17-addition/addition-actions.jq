@@ -13,6 +13,7 @@ include "placement";
 include "remove-hosts";
 include "update-details";
 
+# Joins a list of names with commas.
 def names: join(", ");
 
 # Describes in words the nodes, replicas and services that a request puts on $hosts.
@@ -38,19 +39,20 @@ def record_new_nodes($request):
   | .closed |= (earlier + [$nodes[] | select(has_closing_rule).name] | unique_names)
   | .first_backups |= earlier + [$new[] | select(.backup_config.repositories[0]).name];
 
-# Whether an earlier run has already sent this database update, so that this run only has to wait for it.
-# find_update_to_resume applies the same test.
+# True if an earlier run has already sent this database update, so that this run only has to wait for it.
+# The bash function find_update_to_resume makes the same test.
 def is_sent($kind; $request):
   .record.update.kind == $kind and (.update.outcome | IN("running", "completed"))
   and (.request | placement) == ($request | placement);
 
-# Describes a database update for the operator, or the wait for it if an earlier run has already sent it.
+# Returns the lines that describe a database update to the operator. If an earlier run has already sent the
+# update, they only say that the script will wait for it.
 def describe_update_step($kind; $request; $preparations):
   if is_sent($kind; $request) then ["Waits for the update that an earlier run has sent"]
   else $preparations + describe_update($request; "") end;
 
-# Describes for the operator what is changed in Spock's catalogs and in etcd before the database update.
-# prepare_copy_source_nodes and mark_patroni_configs_outdated make those changes.
+# Returns the lines that tell the operator how Spock's catalogs and etcd are edited before a database
+# update. The edits are made by prepare_copy_source_nodes and mark_patroni_configs_outdated.
 def describe_preparations($copies):
   [($copies | select(. != []) | "Edits Spock's catalogs: adds each node's instances to its own connection string, and leaves out the "
       + "generated columns of \(map(.source) | unique_names | names) during the copy"),
@@ -69,10 +71,10 @@ def withdrawal:
     kind: "withdrawal", $request, withdrawn: $hosts, details: describe_update_step("withdrawal"; $request; []),
     record: (.record | del(.update))};
 
-# Plans the update that adds hosts back to the database. A host can get one of two flags in etcd:
-#   is_postponed     its replicas or services must wait until the new nodes are opened to clients
-#   is_being_added   it is removed again if the update fails. A host that is already in the spec never gets
-#                    this flag, because somebody else may have put it back
+# Plans the update that adds hosts back to the database. The progress record in etcd can flag each host as:
+#   is_postponed     the host's replicas or services must wait until the new nodes are opened to clients
+#   is_being_added   the host must be removed again if the update fails. A host that is already in the spec
+#                    never gets this flag, because somebody else may have put it back
 def addition:
   . as {$id, $voters, $moves} | hosts_to_add as $hosts | build_final_request($hosts) as $goal
   | build_first_update($goal) as $request | ($request | describe_nodes_and_services($hosts)) as $parts
@@ -123,7 +125,7 @@ def opening:
     reset_services: ($request | list_services_losing_tokens($hosts)),
     record: (.record | del(.closed, .update, .hosts[$hosts[]]))};
 
-# Plans the step that cleans up the list of closed nodes in etcd, whose nodes no longer exist.
+# Plans the step that deletes etcd's list of closed nodes. Used when those nodes have been lost again.
 def forgetting: {action: "forget", text: "Delete the record of the closed node \(.record.closed | names), which has been lost again",
   record: (.record | del(.closed, (select(.update.kind == "opening") | .update)))};
 

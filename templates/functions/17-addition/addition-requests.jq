@@ -14,8 +14,8 @@ def build_final_request($hosts):
   . as {$record, $chosen_source, $host, $now}
   | .request | add_hosts($hosts; $record; $chosen_source; $host) | assign_new_repositories($now);
 
-# Returns the first of the API requests that lead to the final spec, $goal. This request leaves out the replicas
-# of nodes that are closed to clients or have no backup yet, and adds no services while any node is closed.
+# Returns the first API request on the way to the final request, $goal. It postpones two things. A node gets
+# no replicas while it is closed to clients or has no backup. No service is added while any node is closed.
 def build_first_update($goal):
   . as {$record, $is_closing} | .request.spec as $current | $goal
   | .spec.nodes |= map(.name as $name

@@ -117,9 +117,9 @@ call_rsync() {
   with_timeout "${DEADLINE_TRANSFER}" rsync --no-motd --timeout "$((600 * ${WAIT_FACTOR:-1}))" --rsh 'ssh -oBatchMode=yes' "$@"
 }
 
-# Copies a file with rclone. The credentials for a bucket may be write-only, so the first attempt only uploads, and
-# skips rclone's usual checks of the bucket. The server still verifies the checksum. The settings are environment
-# variables, because old releases of rclone ignore unknown variables but reject unknown flags.
+# Copies a file with rclone. An upload is first tried without rclone's usual checks of the bucket, because the
+# credentials may be write-only. The server still verifies the checksum. The checks are turned off by environment
+# variables, because an old rclone ignores unknown variables but rejects unknown flags.
 copy_with_rclone() {
   local proxy="$1" file="$2" directory="$3"
   local status=0 timed_out=124

@@ -1,7 +1,7 @@
 # Collects the facts about the cluster from which the restore plan is derived. Most come from the preflight checks.
 
-# Prints the facts for the restore plan as JSON. The first argument says whether phase 3 invalidates old etcd auth
-# tokens: never, always or if-needed. Further arguments are JSON objects with facts about the orchestrator.
+# Prints, as JSON, the facts from which the restore plan is computed. `invalidate_tokens` says whether phase 3 revokes
+# old etcd auth tokens: never, always or if-needed. Further arguments are JSON objects with the orchestrator's facts.
 describe_restore_plan_facts() {
   local invalidate_tokens="$1" extras=("${@:2}")
   local hosts uptime now progress addresses options decisions backup earlier databases
@@ -10,8 +10,8 @@ describe_restore_plan_facts() {
   uptime=$(get_uptime)
   progress=$(describe_recovery_progress)
   addresses=$(format_new_addresses)
-  # A checksum of etcd's files identifies the data only if etcd is stopped. A running etcd may rewrite its files without
-  # changing any key, so its revision is used instead.
+  # Take a checksum of etcd's files, so that a later change of the data can be detected. If etcd is running, its
+  # revision serves that purpose instead, because a running etcd may rewrite its files without changing any key.
   if [[ "${OWN_STATE}" != 'running' ]]; then digest=$(get_data_digest etcd); fi
   options=$(list_options_affecting_plan)
   decisions=$(get_lost_host_decisions)
@@ -30,7 +30,7 @@ describe_restore_plan_facts() {
     --arg options "${options}" --arg decisions "${decisions}" --arg invalidate_tokens "${invalidate_tokens}"
 }
 
-# Prints the state of the recovery in RUN_DIR, and the name of this host's current recovery, if it has one.
+# Prints STATE [NAME]: the state of the recovery in RUN_DIR, and the name of this host's most recent recovery, if any.
 describe_recovery_progress() {
   local current state
   current=$(get_current_recovery_dir plan-recovery)
@@ -38,11 +38,11 @@ describe_recovery_progress() {
   echo "${state}${current:+ ${current##*/}}"
 }
 
-# Prints a line for each host. For a client host, the line is `client NAME STATE`. For a server, it is `server NAME
-# STATE REVISION VOTERS HAS_LEADER`, which describes the server's etcd, followed by any of these flags:
-#   stopped   an earlier attempt at this recovery has stopped its Control Plane, and its machine is up
-#   moving    its address has changed in this run, so its old machine may still be running at the former address
-#   moved     this host has a new address, or its files may not have the inventory's address yet
+# Prints a line for each host: `client NAME STATE`, or `server NAME STATE REVISION VOTERS HAS_LEADER [FLAG...]`. A
+# server's values describe its etcd. The flags are:
+#   stopped   the server is up, but an earlier attempt at this recovery has stopped its Control Plane
+#   moving    the server got a new address in this run, so its old machine may still be running at the former address
+#   moved     the server is this host, and its certificates and configuration may still have an old address
 describe_hosts() {
   local host state marks service_state
   for host in "${SERVERS[@]}"; do
@@ -97,8 +97,8 @@ describe_backup() {
     "${SCRATCH}/backup/manifest.json"
 }
 
-# Prints what an earlier attempt at phase 1 of this recovery has decided and restored. Earlier releases had no restore
-# plan, and left marker files instead.
+# If phase 1 of this recovery has run before, prints what that run decided and restored, as JSON. Reads that run's
+# restore plan, and also its marker files, which earlier releases of plan wrote instead.
 describe_earlier_attempt() {
   local plan source='' revision='' current='' markers=''
   if [[ ! -d "${RUN_DIR}" ]]; then return 0; fi
@@ -126,9 +126,9 @@ describe_nodes_in_restore_data() {
   echo "{\"databases\": ${state}}"
 }
 
-# Reads the etcd data to be restored, and prints its Postgres nodes and the time of this host's last heartbeat. The
-# running etcd rejects every login without quorum, so this starts a temporary etcd on a copy in memory.
-# Fails if the data exceeds 256 MB or does not fit. The result is only used for a forecast, which is not worth a delay.
+# Prints the database nodes in the etcd data to be restored, and the time of this host's last heartbeat. Reads a copy in
+# memory through a temporary etcd, because the real etcd rejects every login without quorum. Fails if the data exceeds
+# 256 MB or the free memory. The result only predicts the recovery's effects, so it is not worth a long wait.
 read_nodes_from_etcd_data() (
   local file="$1"
   local copy="${SCRATCH}/preview" copies=1 size free written_at
@@ -153,8 +153,8 @@ read_nodes_from_etcd_data() (
   read_etcd_database_state | jq_summarize_nodes -c --argjson writtenAt "${written_at:-null}"
 )
 
-# Notes this host's etcd revision if another server has a leader while this host has none, which indicates a network
-# partition. check.sh is read-only, so the note goes to the scratch directory. Phase 1 later saves it to disk.
+# Records a sign of a network partition: another server has an etcd leader, while this host has none. The record is this
+# host's etcd revision. It goes to the scratch directory, because check.sh is read-only. Phase 1 saves it to disk.
 record_evidence_of_partition() {
   if [[ "${QUORUM_VERDICT}" != 'kept' || "${OWN_STATE}" == 'serving' ]]; then return 0; fi
   if [[ "${REVISION_OF["${HOST}"]}" != 'unknown' ]]; then

@@ -10,8 +10,8 @@ block_start_until_recovered() {
   local -A unlimited=(['restart-condition']=any ['restart-max-attempts']=0 ['update-failure-action']=pause)
   settings=$(docker_retry service inspect "${service}" | jq_settings_before_guard -r)
   IFS=';' read -r saved_delay delay mode limits active_guard <<<"${settings}"
-  # Never add the same guard twice. The service has a pending task until the lost server returns. A second update would
-  # make that task outdated, and Swarm would keep it but never start it.
+  # Leave the service alone if it already has this guard. Its Swarm task is waiting for the lost server to return.
+  # Another update would make that task outdated, and Swarm would then keep the task but never start it.
   if [[ "${active_guard}" == "${guard}" ]]; then return 0; fi
   if [[ -z "${saved_delay}" ]]; then
     changes=(--label-add "plan.recovery.env=${delay}s")
@@ -24,7 +24,7 @@ block_start_until_recovered() {
     "${changes[@]}" --mount-add "type=bind,\"source=${guard//\"/\"\"}\",target=/plan-recovery" "${service}"
 }
 
-# Prints the restart delay that a service had before it got a start guard, or nothing if it has no start guard.
+# Prints a service's original restart delay, which adding a start guard saves in a label. Prints nothing if unguarded.
 get_saved_restart_delay() {
   local service="$1"
   get_service_spec "${service}" '.Labels["plan.recovery.env"]'
@@ -72,7 +72,7 @@ scale_down_hosts() {
   if ((${#scales[@]} > 0)); then run docker_retry service scale --detach "${scales[@]}"; fi
 }
 
-# Removes the start guards from the other servers' services, and scales those services to 0.
+# Stops the other servers' Control Planes by scaling their Swarm services to 0, and removes their start guards.
 unblock_and_stop_other_servers() {
   local host
   for host in "${OTHER_SERVERS[@]}"; do disable_removed_host_service "${SERVICE_OF["${host}"]}"; done

@@ -63,9 +63,9 @@ find_newest_pg_dump() {
 run_postgres_client() {
   local seconds="$1" database="$2" instance="$3" database_name="$4" program="$5" flags="$6" arguments=("${@:7}")
   local access host port connection directory search_path='' status=0
-  # Name the certificate files after this process, because several queries can run at once. Avoid a background job's own
-  # directory, whose name may be DATABASE:NODE. libpq would mistake a key path with a colon for the name of an OpenSSL
-  # engine.
+  # Name the certificate files after this process, because several queries can run at once. Put them in SHARED_SCRATCH,
+  # because a background job's SCRATCH can have a colon in its path. libpq would mistake a key file with such a path for
+  # the name of an OpenSSL engine.
   local certificates="${SHARED_SCRATCH:-${SCRATCH}}/query.${BASHPID}"
   access=$(get_instance_credentials "${database}" "${instance}") || return
   read -r _ host port _ <<<"${access}"

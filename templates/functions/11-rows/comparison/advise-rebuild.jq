@@ -1,5 +1,5 @@
-# Reads a repair plan, and prints how to rebuild the node that lacks commits, and which rows a rebuild would lose.
-# Prints nothing if no node is known to lack commits.
+# Reads a repair plan, and prints advice on rebuilding a node that lacks commits. The advice says which rows
+# the rebuild would lose. Prints nothing if the plan names no such node.
 include "plan-words";
 
 .lagging // [] | min_by(.rows) | values

@@ -1,5 +1,6 @@
-# Prints the tables with delta-apply columns, such as balances, in which a repair has skipped rows. A repair skips a row
-# if an application has written to it since the plan was made. Reads the repair plan and the result of applying it.
+# Prints the tables whose balances (delta-apply columns) may still differ after a repair, because it skipped
+# rows. A repair skips any row that an application has written to since the repair plan was made. Reads the
+# repair plan, and then the result of applying it.
 def count_updates($table): map(select(.table == $table).updates) | add;
 
 input as $plan | input | select(any(.error) | not)

@@ -24,8 +24,8 @@ CREATE TEMP TABLE terms (subject text COLLATE "C", answer text, node text, name 
 CREATE TEMP TABLE joint_choices (answer text, id text, members text[]);
 
 -- Lists the row changes that each node would need if the operator decided that the node `source` is right.
--- `is_possible` is false if a change has to wait, because applications keep writing the row. In a table without
--- delta-apply columns, further updates on the source node alone do not make the change wait.
+-- `is_possible` is false while applications keep writing the row. There is one exception: the row is only
+-- being updated on `source`, and its table has no delta-apply columns.
 CREATE TEMP VIEW alternatives AS
 SELECT source.node AS source, own.node, own.name, own.key, change.*, is_busy OR has_deltas AS keeps_changing,
   NOT is_busy OR own.is_unmoved AND source.is_still_there AND NOT has_deltas AS is_possible
@@ -38,8 +38,8 @@ CREATE FUNCTION pg_temp.count_changes(inserts numeric, deletes numeric, total nu
 RETURN jsonb_build_object('inserts', coalesce(inserts, 0), 'deletes', coalesce(deletes, 0),
   'updates', total - coalesce(inserts, 0) - coalesce(deletes, 0));
 
--- Hashes the description of a choice into the ID that the operator passes to --approve. If that ID has been applied
--- before, it is hashed again, so that an old command cannot approve a new repair: see approvals.sh.
+-- Returns the ID to pass to --approve: a hash of the choice's description. An ID that an earlier repair has
+-- used is hashed again, so that an old command cannot approve a new repair (see approvals.sh).
 CREATE FUNCTION pg_temp.make_approval_id(description text) RETURNS text LANGUAGE plpgsql AS $$
 DECLARE hash text := database || ' ' || description FROM request;
 BEGIN
@@ -50,10 +50,11 @@ BEGIN
   RETURN left(hash, 8);
 END $$;
 
--- Offers all proposed row changes to the operator as one choice. For a node with missed commits, the approval also
--- covers rows that diverge before the repair runs. Such a node keeps diverging, because it discards every
--- transaction that updates a missing row. For a newly copied node that already accepts clients, the approval covers
--- only the rows found so far.
+-- Offers all proposed row changes to the operator as one choice. What the approval covers depends on the
+-- node:
+-- - a node with missed commits: also rows that begin to differ before the repair runs. Such rows keep
+--   appearing, because the node discards every transaction that updates a missing row
+-- - a newly copied node that already accepts clients: only the rows found so far
 CREATE FUNCTION pg_temp.offer_proposed_changes() RETURNS void LANGUAGE sql AS $$
   INSERT INTO terms
   SELECT DISTINCT subject, 'apply', node, name, source, pg_temp.classify_change(old_row, new_row), exact.*
@@ -62,9 +63,9 @@ CREATE FUNCTION pg_temp.offer_proposed_changes() RETURNS void LANGUAGE sql AS $$
   WHERE node NOT IN (SELECT node FROM pg_temp.list_closed_copies());
   INSERT INTO choices SELECT subject, answer, bool_or(key IS NULL), true FROM terms GROUP BY 1, 2 $$;
 
--- Offers the choices for each undecided table: take one node's rows, or leave the difference. Values in delta-apply
--- columns keep changing while the operator decides, so in such a table the approval covers updates to any row. That
--- holds only if the chosen node has missed no commits.
+-- Offers the choices for each undecided table: take one node's rows, or leave the difference. In a table
+-- with delta-apply columns, values keep changing while the operator decides. So choosing a node also
+-- approves updates to any row of such a table, provided that the chosen node has every commit.
 CREATE FUNCTION pg_temp.offer_table_choices() RETURNS void LANGUAGE sql AS $$
   INSERT INTO choices
   SELECT name, offered.answer, has_deltas IS TRUE AND offered.answer NOT IN (SELECT node FROM missed_commits),
@@ -91,8 +92,8 @@ CREATE FUNCTION pg_temp.offer_table_choices() RETURNS void LANGUAGE sql AS $$
   INSERT INTO terms SELECT subject, answer, node, subject, answer, 'update' FROM choices JOIN nodes ON node <> answer
   WHERE is_open_ended AND answer IN (SELECT node FROM nodes);
 
-  -- The choice "leave it" changes no rows, so identify it by a hash of the differing keys instead. Approving this
-  -- choice then does not accept other differences that appear later.
+  -- Tie the choice "leave it" to the rows that differ now, so that its approval does not cover later
+  -- differences. The choice has no row changes to list, so a hash of the differing keys takes their place.
   INSERT INTO terms (subject, answer, key)
   SELECT subject, choices.answer,
     CASE WHEN is_open_ended THEN (rows = 0)::text ELSE ROW(rows, obstacle, keys)::text END
@@ -102,9 +103,9 @@ CREATE FUNCTION pg_temp.offer_table_choices() RETURNS void LANGUAGE sql AS $$
     FROM unexplained JOIN states USING (name, key) WHERE NOT is_busy GROUP BY 1) AS differing USING (name)
   WHERE choices.answer = 'leave it' $$;
 
--- Builds the choices that the operator can approve, and hashes each choice into its --approve ID. The ID must
--- change when the situation changes, even if the choice lists no rows. So the hash also includes the names of the
--- nodes that may lack commits. For a choice about missed commits, the hash includes their time ranges too.
+-- Builds the choices that the operator can approve, and gives each an --approve ID. The ID is a hash of the
+-- choice's row changes, and of the nodes that may lack commits. A choice about missed commits also hashes
+-- their time ranges. That way, a new situation gets a new ID even if the choice lists no rows.
 CREATE FUNCTION pg_temp.offer_choices() RETURNS void LANGUAGE sql AS $$
   SELECT pg_temp.offer_proposed_changes();
   SELECT pg_temp.offer_table_choices();
@@ -125,9 +126,9 @@ CREATE FUNCTION pg_temp.offer_choices() RETURNS void LANGUAGE sql AS $$
     AND (choices.answer = offered.answer OR rows = 0)
   GROUP BY 1 HAVING count(*) > 1 AND (offered.answer = 'leave it' OR sum(rows) > 0) $$;
 
--- Lists the choices that the operator has selected with --approve or --source-of-truth, each with its ID if one was
--- given. The order of precedence is: an ID for a single table, an ID for all tables, and then --source-of-truth.
--- Two different answers of the same precedence contradict each other, so both are ignored.
+-- Lists the choices that the operator has selected, each with the --approve ID that selected it, if any. If
+-- several options answer the same question, an ID for one table wins over an ID for all tables, and either
+-- wins over --source-of-truth. Options of equal rank that contradict each other are ignored.
 CREATE TEMP VIEW taken AS
 SELECT DISTINCT ON (subject) subject, min(answer) AS answer, min(id) AS id FROM (
   SELECT subject, answer, id, 1 AS rank FROM choices, request WHERE id = ANY (approved)
@@ -141,11 +142,11 @@ SELECT DISTINCT ON (subject) subject, min(answer) AS answer, min(id) AS id FROM 
 ) AS given
 GROUP BY subject, rank HAVING count(DISTINCT answer) = 1 ORDER BY subject, rank;
 
--- Saves the row changes that the operator has approved, until this run of the script ends. A repair can take
--- several passes, and the remaining changes get a new ID in each pass. Without the saved list, the operator would
--- be asked again each time. Two kinds of approval are deleted first:
--- - an approval for any row of a table, if its source node has turned out to lack commits
--- - an approval by --source-of-truth, because each pass evaluates that option again
+-- Saves the operator's approvals for the rest of this run of the script, so that the operator is asked only
+-- once. A repair can take several passes, and each pass gives the remaining changes a new ID. First deletes
+-- the approvals of earlier runs, and two other kinds:
+-- - one that covers a whole table, if the node chosen as the source has turned out to lack commits
+-- - one that came from --source-of-truth, because each pass evaluates that option again
 CREATE FUNCTION pg_temp.record_approvals() RETURNS void LANGUAGE sql AS $$
   DELETE FROM plan_comparison.approvals
   WHERE run <> (SELECT run FROM request) OR id IS NULL
@@ -174,23 +175,24 @@ CREATE FUNCTION pg_temp.record_operator_decisions() RETURNS void LANGUAGE sql AS
   FROM questions JOIN alternatives USING (name) WHERE source = answer AND is_possible;
   ANALYZE plan_comparison.changes (subject, key);
 
-  -- Ask about a table again if following the operator's earlier decision would now need an unapproved change.
+  -- If a decided table now needs a row change that the operator has not approved, ask about it again.
   WITH reopened AS (
     UPDATE questions SET answer = NULL WHERE name IN (SELECT subject FROM pg_temp.find_unapproved()) RETURNING name)
   DELETE FROM plan_comparison.changes WHERE subject IN (TABLE reopened);
 
-  -- Ask applications to pause their writes to a table whose differing rows keep changing. A pause is needed if:
-  -- - the operator has decided which node is right for the table, or
-  -- - a newly copied node is waiting for the table to be verified.
-  -- Other planned changes are applied first, because they may make the pause unnecessary. Only a table with
-  -- delta-apply columns asks for its pause at once.
+  -- Flag the tables that need a pause in writes, because their differing rows keep changing. Flag only a
+  -- table:
+  -- - for which the operator has decided which node is right, or
+  -- - which has to be verified for a newly copied node.
+  -- A table with delta-apply columns is flagged at once. Any other table is flagged only after all planned
+  -- changes have been applied, because those may make the pause unnecessary.
   UPDATE questions AS q SET needs_pause = true FROM tables
   WHERE tables.name = q.name AND busy > 0 AND (q.has_deltas OR NOT EXISTS (TABLE plan_comparison.changes))
     AND CASE WHEN answer IS NOT NULL THEN answer <> 'leave it'
       ELSE is_strict AND EXISTS (SELECT FROM nodes WHERE copy_of IS NOT NULL) END $$;
 
--- Describes the proposed repair for the operator: its --approve ID, and queries that show five affected rows of
--- each table. Rows to be deleted are shown first, because a delete loses the most data.
+-- Describes the proposed repair for the operator: its --approve ID, and for each table a query that shows
+-- up to five affected rows. Rows to be deleted are picked first, because a delete loses the most data.
 CREATE TEMP VIEW proposal AS
 SELECT id, is_open_ended, 'the proposal' NOT IN (SELECT subject FROM pg_temp.find_unapproved()) AS is_approved,
   ARRAY(SELECT DISTINCT node FROM terms WHERE subject = 'the proposal' AND key IS NOT NULL ORDER BY 1) AS open_copies,

@@ -6,9 +6,9 @@ CREATE TEMP VIEW scans AS
 SELECT scans.*, tables.has_key, tables.is_strict, tables.size, tables.largest, tables.has_deltas
 FROM plan_comparison.scans JOIN tables USING (name) WHERE is_alike AND failures < 3;
 
--- Chooses the tables to compare: those that missed or discarded commits have written to. All tables are compared if
--- the affected tables are unknown. The same goes if an affected table no longer exists, as it may have been
--- renamed.
+-- Chooses the tables to compare: every table that was written to by a missed commit or a discarded
+-- transaction. Chooses all tables if the affected ones are unknown. Also chooses all tables if an affected
+-- one no longer exists, because it may have been renamed.
 CREATE FUNCTION pg_temp.choose_tables() RETURNS void LANGUAGE sql AS $$
   INSERT INTO plan_comparison.scans (name)
   SELECT name FROM plan_comparison.evidence WHERE name IS NOT NULL
@@ -28,8 +28,8 @@ CREATE FUNCTION pg_temp.choose_tables() RETURNS void LANGUAGE sql AS $$
 CREATE FUNCTION pg_temp.compare_key_range(wanted text, bounds text[], rows bigint) RETURNS void
 LANGUAGE plpgsql AS $$
 DECLARE
-  -- Once the table has shown a difference, checksum smaller groups of rows. That costs more, but pays off if many
-  -- rows differ.
+  -- If this table is already known to differ, use smaller buckets (the groups of rows that share a
+  -- checksum). Smaller buckets cost more, but pay off if many rows differ.
   has_differed boolean := EXISTS (SELECT FROM plan_comparison.candidates WHERE name = wanted);
   buckets int := least(rows / CASE WHEN has_differed THEN 15 ELSE 100 END + 100, 100000);
   differing bigint[];
@@ -53,8 +53,8 @@ BEGIN
   END IF;
 END $$;
 
--- Records which table is being read, so that the error handler can name it. A sequence stores the table's
--- number, because a row or a setting would be rolled back by the error.
+-- Keeps track of the table that is being read, so that the error handler can name it. The table's number is
+-- kept in a sequence, because the error would roll back a row or a setting.
 CREATE TEMP TABLE table_numbers AS SELECT name, row_number() OVER () AS number FROM tables;
 CREATE UNIQUE INDEX ON table_numbers (name);
 CREATE TEMP SEQUENCE current_table MINVALUE 0;

@@ -6,7 +6,8 @@ CREATE FUNCTION pg_temp.list_records(pg_lsn, pg_lsn, OUT start_lsn pg_lsn, OUT e
   OUT fpi_length int, OUT description text, OUT block_ref text)
 RETURNS SETOF record STRICT LANGUAGE c AS 'pg_walinspect', 'pg_get_wal_records_info';
 
--- After a promotion, a segment can have a file on two timelines. Use the latest, which has the whole segment.
+-- Lists one WAL file per segment. After a promotion, a segment can have files on two timelines. Only the
+-- file on the later timeline has the whole segment, so that file is used.
 CREATE TEMP TABLE segments AS
 SELECT DISTINCT ON (first) first, first + bytes AS next, 'pg_wal/' || name AS path
 FROM pg_ls_waldir(), pg_size_bytes(current_setting('wal_segment_size')) AS bytes,

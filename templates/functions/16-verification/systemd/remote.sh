@@ -1,6 +1,6 @@
-# Tells the operator where to verify each database that has no instance on this host. Warnings about missing rows are
-# saved only on this host. So if a database needs a repair, the printed command includes --compare, which makes the
-# other host compare its rows.
+# Tells the operator where to verify each database that has no instance on this host. If a database needs a repair, the
+# printed command includes --compare. Without that option, the other host would not compare the rows, because the
+# warning about missing rows is saved only on this host.
 advise_verifying_on_other_hosts() {
   local reports="$1"
   local database host option script="${SELF%/*/*}/databases/verify-databases.sh"
