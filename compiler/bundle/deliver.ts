@@ -163,8 +163,8 @@ async function lintStagedScripts(
 }
 
 /**
- * Wraps `files` in an iterator that counts them as they are read. Skips the paths in the argument `elsewhere`: the
- * files that only other hosts' archives contain.
+ * Returns an iterator over `files`, and a function that says how many files have been read from it. The iterator
+ * leaves out the paths in `elsewhere`, which belong only in other hosts' archives.
  */
 function countFiles(
   files: Contents,

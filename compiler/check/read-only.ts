@@ -53,8 +53,8 @@ export function findPossibleChanges(script: string): readonly string[] {
 
   function checkCommand(caller: string, words: Words): void {
     const [name, ...rest] = words;
-    // clean_up calls the exit hooks through a variable, so their names are unknown here. Skipping that call is safe,
-    // because every function of the script is checked in the end.
+    // Skip the call with which the bash function clean_up runs an exit hook, because the hook's name is in a variable.
+    // The hooks are still checked: this analysis ends by checking every function that nothing has called by name.
     if (name === undefined || (caller === 'clean_up' && name === unknown)) return;
     if (functions.has(name)) checkCalledFunction(name, rest);
     else if (name === 'trap') checkTrapAction(caller, rest[0] ?? '');

@@ -83,7 +83,8 @@ export function assessQuorum(inventory: { readonly hosts: readonly Voter[] }): Q
 }
 
 /**
- * Chooses the recovery host: the inventory's choice, else the first surviving server, else the first replaced server.
+ * Chooses the recovery host. A host that the inventory names wins. Otherwise it is the surviving server with the lowest
+ * id. If no server has survived, it is the replacement server with the lowest id.
  */
 export function chooseRecoveryHost(inventory: Choosable): RecoveryChoice | null {
   const { host: named, because = namedBecause } = inventory.recovery;
@@ -111,7 +112,10 @@ export function chooseRecoveryHost(inventory: Choosable): RecoveryChoice | null 
       };
 }
 
-/** Chooses the recovery host for plan.json. Before an incident, the host is null, unless the inventory names one. */
+/**
+ * Chooses the recovery host to record in plan.json. Before an incident any server could become the recovery host, so
+ * `host` is null unless the inventory names one.
+ */
 export function chooseRecoveryHostForPlan(inventory: Choosable) {
   if (hasHostStates(inventory) || inventory.recovery.host !== null)
     return chooseRecoveryHost(inventory);
@@ -122,6 +126,7 @@ export function chooseRecoveryHostForPlan(inventory: Choosable) {
   } as const;
 }
 
+/** Whether a host is up. Before an incident, hosts have no state, and all of them count as up. */
 function isAlive({ state }: Voter): boolean {
   return state === null || state === 'alive';
 }

@@ -32,9 +32,9 @@ interface Parts {
 }
 
 /**
- * Converts the digests of a code review that was saved with an earlier release (format plan/3). That release hashed a
- * script in smaller pieces. The result has today's digest of the script's own code only if all of its pieces were
- * reviewed. The same rule applies to the shared runtime.
+ * Lets a code review that was saved with an earlier release (format plan/3) count for a script. That release hashed a
+ * script in small pieces. Today there is one digest for the script's own code, and one for the shared runtime. Returns
+ * each of these two digests if all of its old pieces are in `reviewed`.
  */
 export function translatePlan3Digests(
   script: string,
@@ -54,9 +54,9 @@ export function translatePlan3Digests(
 }
 
 /**
- * Replaces the inventory's digests in a text with zeros, so that they do not affect the text's hash. A text that
- * already contains such zeros is returned unchanged. Otherwise, somebody could overwrite a digest in a script with
- * zeros, and the script would still count as reviewed.
+ * Replaces the inventory's digests in a script with zeros, so that the script's hash does not depend on them.
+ * A script that already contains 12 zeros in a row is returned unchanged. This guards against tampering: a script whose
+ * digest somebody has overwritten with zeros must not count as reviewed.
  */
 function maskDigests(text: string, digests: readonly string[]): string {
   const zeros = '0'.repeat(12);

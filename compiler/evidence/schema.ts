@@ -114,7 +114,7 @@ const snapshotObject = z.strictObject({
   /** The storage version of etcd. */
   storage: line.optional(),
   checksum: z.enum(['good', 'bad']).optional(),
-  /** The fingerprint of the backup's CA certificate. Omitted if this host has a different CA than the backup. */
+  /** The fingerprint of the backup's CA certificate. Omitted if that CA is not the one that this host uses. */
   ca: sha256.optional(),
 });
 

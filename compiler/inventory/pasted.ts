@@ -3,7 +3,10 @@
 import { asRecord, isObject } from '../io/json.ts';
 import { tidyDirectory, tidyPath } from './path.ts';
 
-/** Tidies the paths and keys of a parsed inventory in place. Values of the wrong type are left for validation. */
+/**
+ * Normalizes the spelling of the paths and age public keys in a parsed inventory, in place. A value of the wrong type
+ * is left unchanged, for validation to report.
+ */
 export function tidyPastedValues(inventory: unknown): void {
   const { hosts, swarm, systemd, api, recovery, before } = asRecord(inventory);
   const { tools, snapshot } = asRecord(recovery);

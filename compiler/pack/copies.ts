@@ -56,9 +56,11 @@ export function findDifferingCopies(index: SharedCodeIndex) {
   });
 }
 
+/** Returns the name and text of each shared function in a group of scripts. The runtime counts as one function. */
 function listSharedFunctions(code: string, { script, paths: [path = ''] }: Variant) {
   const { functions, runtime } = splitScript(script);
-  // A script such as recover.sh defines functions of its own before the shared ones. Only the shared ones are compared.
+  // A script without a runtime, such as recover.sh, also has functions of its own, which must not be compared.
+  // So read the functions from `code`, which is only the shared part of the script.
   if (runtime === '') return extractFunctions(code).functions;
   const name = getScriptRole(path) === 'check' ? `${runtimeName} of the check` : runtimeName;
   return [...functions, { name, text: runtime }];

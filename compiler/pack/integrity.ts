@@ -41,8 +41,8 @@ export interface CheckedBundle {
   /** Whether the bundle has the layout of earlier releases, up to format plan/8. */
   readonly isEarlier: boolean;
   /**
-   * The contents of each plan.json that has the right checksum, by folder. Only bundles of earlier releases have more
-   * than one.
+   * Maps a folder to the contents of its plan.json, if that file has the right checksum. A current bundle has one
+   * plan.json, but bundles of earlier releases can have several.
    */
   readonly plans: ReadonlyMap<string, unknown>;
   readonly holders: ReadonlyMap<string, Holder>;

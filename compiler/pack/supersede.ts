@@ -31,8 +31,8 @@ async function readClusterName(file: string): Promise<string | undefined> {
 }
 
 /**
- * Moves the files into a new subdirectory `replaced-N`, and returns its path. A subdirectory is used because a rename
- * cannot cross file systems.
+ * Moves the files into a new subdirectory `replaced-N` of `directory`, and returns the subdirectory's path. The files
+ * stay inside `directory`, because a rename cannot move them to another file system.
  */
 export function setAside(directory: string, files: readonly string[]): string {
   let number = 1;

@@ -73,6 +73,7 @@ export async function verifyBundle(
   };
 }
 
+/** Returns an error if the user has given a digest, and it differs from the SHA-256 of SHA256SUMS. */
 function listDigestProblems(
   target: string,
   { manifest }: CheckedBundle,

@@ -278,8 +278,8 @@ function listDroppedNodesAndDatabases(
     const last = removals.filter((fact) => fact.targets.includes(target)).at(-1);
     if (last?.origin === undefined) return [];
     const { origin } = last;
-    // If the script was run again and succeeded, the drop has normally happened. That does not follow if a later run
-    // planned a different removal from this database.
+    // The drop counts as done if the same removal script later succeeded. But if a later run planned another removal
+    // from this database, its success says nothing about this drop. Then only the original run is considered.
     const isReplaced = removals
       .slice(removals.indexOf(last) + 1)
       .some(({ database }) => database === last.database);

@@ -24,8 +24,9 @@ export function formatDigests(
   const [functions, scripts] = [new Set(parts.usual.functions), new Set(parts.usual.scripts)];
   const isUsual = ({ name, sha256, scripts: paths }: NamedDigest) =>
     name.startsWith('function ') ? functions.has(sha256) : paths.every((path) => scripts.has(path));
-  // Print two digests of each script: one without the inventory's values, and one of the exact text. A later release
-  // needs the exact digest. It cannot compute the other, because it cannot regenerate this release's scripts.
+  // Print two digests of each script. `comparable` ignores the inventory's values, and `sha256` covers the exact text.
+  // A later release of plan needs `sha256`. To compute `comparable`, it would have to regenerate this release's
+  // scripts, which it cannot do.
   return digests
     .filter(
       (item) => (subject === undefined || item.subject === subject) && (!usual || isUsual(item)),
@@ -174,7 +175,7 @@ function formatUnreviewedItems(
   knownFile: string | null,
 ) {
   if (fresh.length === 0) return [`Nothing is new: all executable code is listed in ${knownFile}.`];
-  // All hosts' copies of a script have the same digest, so they are listed once, with a count.
+  // Each host has a copy of a script, and all copies have the same digest. List the script once, and count the copies.
   const groups = new Map<string, readonly [NamedDigest, number]>();
   for (const item of fresh) {
     const [first, copies] = groups.get(item.comparable) ?? [item, -1];

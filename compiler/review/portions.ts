@@ -39,14 +39,14 @@ export interface CodeParts {
 export interface PartCode {
   readonly part: ReviewPart;
   /**
-   * The code that this section of the audit lists and that a typical recovery runs. All sections together list the same
-   * code as the field `usual` from splitUsualFromOtherCode.
+   * The part of this section's code that a typical recovery runs. Taken over all sections, this is the same code that
+   * splitUsualFromOtherCode returns as `usual`.
    */
   readonly usual: CodePart;
   readonly rest: CodePart;
   /**
-   * The other sections of the audit that a reader also needs, because they list functions that this section's scripts
-   * call.
+   * The other sections of the audit that a reader of this section needs. This section's scripts call functions that
+   * are listed there.
    */
   readonly borrowsFrom: readonly ReviewPart[];
 }
@@ -130,9 +130,9 @@ function collectFunctionTexts(scripts: readonly LocatedScript[]): ReadonlySet<st
 }
 
 /**
- * Returns the code of the functions that these scripts call in a typical recovery. That excludes branches marked
- * `# Rarely:`, with one exception. A rare branch counts if a script of the typical recovery has the same condition in a
- * `# When:` comment, such as restoring a backup.
+ * Returns the code of the functions that `scripts` call in a typical recovery. A branch marked `# Rarely: CONDITION` is
+ * normally skipped. It is followed if any script of a typical recovery has `# When: CONDITION`, because that condition
+ * is then expected. One such condition is that a backup is restored.
  */
 function findUsualCode(
   scripts: readonly LocatedScript[],
@@ -169,8 +169,8 @@ function createPortionBuilder(all: readonly LocatedScript[]) {
 }
 
 /**
- * Merges the function lists of several scripts without duplicates. To keep the reading order, each function is inserted
- * after its predecessor in its own script.
+ * Merges the function lists of several scripts into one list without duplicates. A new function is inserted right after
+ * the function that precedes it in its script, so that the reading order is kept.
  */
 function mergeFunctionLists(lists: readonly (readonly Piece[])[]): readonly Piece[] {
   const merged: Piece[] = [];

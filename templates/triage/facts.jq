@@ -5,6 +5,7 @@
 # Reads all input lines into an object that maps the name of each probe to its lines of output.
 def read_probes:
   reduce (inputs | rtrimstr("\r") | capture("^(?<probe>[^:]+):(?<text>.*)")) as $line ({}; .[$line.probe] += [$line.text]);
+# Parses text as JSON, or returns it unchanged if it is not JSON.
 def parse_value: . as $text | [fromjson?] | if length == 0 then $text else .[0] end;
 # Returns each "KEY VALUE" line of a probe's output as {key, value}.
 def pairs($probe): .[$probe][]? | capture("^(?<key>[\\w.-]+) (?<value>.+)") | .value |= parse_value;
@@ -12,9 +13,11 @@ def pairs($probe): .[$probe][]? | capture("^(?<key>[\\w.-]+) (?<value>.+)") | .v
 def fields($probe): [pairs($probe)] | from_entries;
 # Returns the JSON responses in a probe's output.
 def bodies($probe): .[$probe][]? | select(test("^[\\[{]")) | parse_value;
+# Returns the first capture group of the first match of $pattern in a probe's output, or null.
 def first_match($probe; $pattern): [.[$probe][]? | match($pattern; "i").captures[0].string][0];
 def cluster_id($probe): first_match($probe; "^x-etcd-cluster-id: ([0-9a-f]+)");
 def exit_status($probe): .[$probe + ".status"][0] | if . == null then null else tonumber end;
+# Whether a probe never finished, or exited with the timeout status of curl (28) or timeout (124).
 def timed_out($probe): exit_status($probe) | IN(null, 28, 124);
 # Removes an object's null fields.
 def known: with_entries(select(.value != null));
@@ -63,8 +66,9 @@ def member_state($row; $api):
       voters: (if $members == null then null else [$members[] | select(.isLearner | not) | .name // ""] end)
     };
 
-# Classifies the etcd members that respond only on their peer port. Such a member has either restarted without a
-# leader, or is stalled. It counts as leaderless only if the responding members are too few for an election.
+# Decides the state of each etcd member that responds only on its peer port. If the responding members are
+# too few to elect a leader, it is taken to have restarted without one, and becomes "no-leader". Otherwise
+# it is taken to be stalled, and becomes "mute".
 def classify_peer_only_members:
   ([.[] | select(.etcd | IN(null, "silent", "closed") | not).id] | unique) as $responding
   | map(if .etcd != "peer-only" then .
@@ -99,6 +103,7 @@ def read_backups:
     | {path, bytes, kind, checksum, ca, written: [$manifest.created, .modified | numbers | todate][0]}
       + ($manifest | {revision, keys, storage: .storageVersion})];
 
+# Returns the CA's fingerprint, and the expiry time of each certificate.
 def read_certificates:
   fields("certificates") | {ca: .fingerprint, until: ({ca, "etcd-user", "etcd-server"} | known | map_values(todate))};
 

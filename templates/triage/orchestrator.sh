@@ -74,6 +74,7 @@ has_reachable_manager() {
   [[ -z "${listing}" || -n "${listening}" ]]
 }
 
+# Succeeds if a certificate has expired. Fails if the file is not a certificate.
 has_expired() {
   local certificate="$1"
   local expiry now

@@ -97,6 +97,6 @@ const renderer: RendererObject = {
 const marked = new Marked({
   extensions: [blank],
   renderer,
-  // A bare URL or e-mail address is plain text.
+  // Do not turn bare URLs and e-mail addresses into links.
   tokenizer: { url: () => undefined },
 });

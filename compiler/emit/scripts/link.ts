@@ -27,14 +27,14 @@ interface Dependencies {
 const parseLibrary = memoize(parseFunctionsWithHeadings);
 
 /**
- * The character between two libraries of bash functions that are passed as one string. The string serves as a cache
- * key, and is split again so that each library is parsed only once. Bash source cannot contain NUL.
+ * Separates two libraries of bash functions that are joined into one string, which serves as a cache key. The string is
+ * later split at this character, so that each library is parsed only once. Bash source never contains a NUL.
  */
 const librarySeparator = '\0';
 
 /**
- * Returns a function that finds the library functions and variables that a script needs. The results are cached.
- * Inventory values are replaced with placeholders first, so most scripts share a cache entry.
+ * Takes a library's source, and returns a cached function that finds the library functions and variables that a script
+ * needs. Most scripts share a cache entry, because the caller has replaced their inventory values with placeholders.
  */
 const getDependencyResolver = memoize((librarySource) => {
   const library = librarySource.split(librarySeparator).flatMap(parseLibrary);

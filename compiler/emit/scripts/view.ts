@@ -45,8 +45,8 @@ export function buildPlanView(plan: Plan) {
     revisionBump: recovery.revisionBump,
     rewrites: recovery.rewriteMembership === 'loopback',
     tokenWindow: totalLoss && !cluster.hosts.some(mayBeRunning) ? 0 : recovery.tokenWindow,
-    // Phase 3 waits for etcd's clients to log in again. It can skip that wait if phase 1 has found that no client still
-    // uses an old auth token.
+    // The "token window" is the time that phase 3 waits for etcd's clients to replace their old auth tokens. If this is
+    // true, phase 3 skips the wait when phase 1 has found no client with an old token.
     maySkipTokenWindow: swarm && !totalLoss && recovery.tokenWindow > 0,
     quorum,
     hasTools: plan.tools !== undefined,
@@ -57,6 +57,7 @@ export function buildPlanView(plan: Plan) {
 
 export type PlanView = ReturnType<typeof buildPlanView>;
 
+/** Whether a host may still be running. That includes a `lost` host, because its fate is not known yet. */
 function mayBeRunning({ state }: Host): boolean {
   return state === null || state === 'alive' || state === 'lost';
 }

@@ -1,5 +1,5 @@
-# Exits unless this machine manages a usable Swarm with no other recovery in progress, or has a stack file for creating
-# a new Swarm.
+# Exits unless this machine is a manager of a usable Swarm, or has a stack file for creating a new Swarm.
+# Also exits if another recovery is in progress in the Swarm.
 # Sets SWARM_ACTION to what phase 1 must do to get a Swarm with a leader:
 #   keep      nothing
 #   force     run docker swarm init --force-new-cluster
@@ -88,8 +88,8 @@ get_swarm_action() {
   fi
 }
 
-# Exits unless the Swarm has kept its quorum since phase 1. Quorum can be lost again, because a lost manager regains its
-# vote when it returns, and that machine may then fail a second time.
+# Exits unless the Swarm has kept its quorum since phase 1. The Swarm can lose quorum a second time: a lost manager
+# returns, regains its vote, and then fails again.
 require_swarm_quorum() {
   local counts reachable others
   load_docker_info
@@ -178,9 +178,9 @@ require_no_other_recovery_in_swarm() {
   fi
 }
 
-# Prints which of the given servers is already a recovery host, or nothing. Normally, that server's Swarm node has the
-# label plan.recovery. But --force-new-cluster demotes the other managers for a minute, so they cannot read labels.
-# During that minute, the recovery host is recognized by its open manager port.
+# Prints the server in `stopped` on which a recovery has already begun, or nothing. Such a server has an open Swarm
+# manager port, and its Swarm node has the label plan.recovery. If this machine is not a manager, it cannot read labels,
+# so the open port is enough. That happens for a minute after another server has run --force-new-cluster.
 find_active_recovery_host() {
   local stopped="$1"
   local state host address
@@ -206,7 +206,7 @@ has_recovery_node_label() {
   is_true --arg name "${CLUSTER}-${host}" 'any(.[].Spec.Labels["plan.recovery"]; sub("-[^-]*-[^-]*$"; "") == $name)' <<<"${listing}"
 }
 
-# If the Control Plane's service is missing or only partly deployed, checks that a stack file can deploy it again.
+# Checks that the Control Plane's Swarm service is fully deployed, or else that there is a stack file to deploy it from.
 require_service_or_stack_file() {
   local existing
   existing=$(get_service_names)
@@ -254,8 +254,8 @@ systemctl restart docker, then run this script again. The last resort is a new S
   load_docker_info
   # When: the Swarm has other nodes that may have survived
   unmute_gossip
-  # If --force-new-cluster has failed, the Swarm's leader may be a host where another operator is running a recovery.
-  # Check for such a recovery, because this script would otherwise stop that host's Control Plane.
+  # If --force-new-cluster has failed, another host may be the Swarm's leader, and somebody may be recovering there.
+  # Exit in that case, because this script would go on to stop that host's Control Plane.
   if [[ "${is_forced}" == 'no' ]]; then require_no_other_recovery_in_swarm; fi
 }
 
@@ -295,20 +295,20 @@ probe_overlay_networking() {
   fi
 }
 
-# Shuts down each Postgres on this host cleanly, to avoid crash recovery. Otherwise Postgres is usually killed: after
-# --force-new-cluster, Docker gives a container 10 s to stop, and Patroni hangs that long without etcd. Stopping them
-# early also saves time: Swarm's delay before restarting a container then overlaps with phases 2 to 4.
+# Shuts down each Postgres on this host cleanly, so that it needs no crash recovery. Docker would usually kill Postgres
+# after --force-new-cluster: it gives a container only 10 s to stop, and without etcd, Patroni hangs for that long.
+# An early stop also saves time. Swarm waits before it restarts a container, and that wait now passes in phases 2 to 4.
 stop_database_containers() {
   local containers
   containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres)
   query_each_in_parallel "${containers}" stop_database_container
 }
 
-# Stops Postgres, and then kills its container. If Postgres may still be running, the container is left for Docker to
-# stop. This waits only briefly, because the other databases are down meanwhile.
-# A fast shutdown can hang, so after 1 s this switches to immediate mode in two cases where that costs little:
-#   - A replica hangs while it looks up its lost primary. It will only replay WAL from its last restartpoint.
-#   - A primary hangs while it archives WAL. If it has written its shutdown checkpoint, it has no WAL to replay.
+# Stops the Postgres in one container, and then kills the container. Waits only briefly, because the other databases are
+# down meanwhile. If Postgres has not stopped by then, the container is left for Docker to stop.
+# If a fast shutdown takes over 1 s, this switches to an immediate shutdown, but only where the next start stays cheap:
+#   - on a replica, which can hang looking up its lost primary. It just replays the WAL since its last restartpoint
+#   - on a primary that has written its shutdown checkpoint, and can hang archiving WAL. It has no WAL to replay
 stop_database_container() {
   local id="$1"
   local status=0 not_running=3

@@ -108,7 +108,7 @@ get_service_node_constraints() {
 save_service_node_constraints() {
   local pins=''
   if has_marker_file pins; then return; fi
-  # A new Swarm has only new node IDs, so save an empty list. Every constraint is then reported as changed.
+  # In a new Swarm, every node ID has changed. Save an empty list, so that every constraint is reported as changed.
   if [[ ! -e plan-recovery/new-swarm ]]; then pins=$(get_service_node_constraints); fi
   run write_file "${RUN_DIR}/pins" <<<"${pins}"
 }
@@ -135,9 +135,9 @@ get_corrected_stack() {
     { print }' "${file}" | replace_former_addresses 'PGEDGE_.*ADDRESS'
 }
 
-# Sets PINS to each service's current Swarm node. If the stack file is outdated, sets CORRECTED_STACK to a corrected
-# text. An outdated file pins services to replaced Swarm nodes, so deploying it would stop those servers and risk
-# quorum.
+# Works out whether the stack file is outdated. Sets CORRECTED_STACK to the corrected text, or empties it if there is
+# nothing to correct. Sets PINS to each service's current Swarm node. An outdated file can pin services to Swarm nodes
+# that have been replaced. Deploying it would stop those servers, which could cost the cluster its quorum.
 compute_stack_file_corrections() {
   PINS=$(get_service_node_constraints)
   CORRECTED_STACK=''
@@ -180,9 +180,9 @@ warn_about_outdated_stack_file() {
   fi
 }
 
-# Prints a deploy command with "--resolve-image never", so that each service keeps its current image. A plain deploy
-# asks the registry for each image's digest again. Without a registry the digest is dropped, and a substitute registry
-# gives a different digest. Either way, the service would name an image that its host lacks, and would stop.
+# Tells the operator to use "--resolve-image never" at the next deploy, so that each service keeps its current image.
+# Without that option, Docker looks up each image's digest again. It gets none if no registry answers, and a different
+# one from a substitute registry. Either way, the service would refer to an image that its host lacks, and would stop.
 report_deploy_command() {
   local file="$1"
   local command place="on ${HOST}"
@@ -196,8 +196,8 @@ report_deploy_command() {
   remind "when you next deploy the stack, use --resolve-image never, so that each host keeps its current image. Run ${place}: ${command}"
 }
 
-# Warns about each service whose image would change at the next "docker stack deploy". A deploy keeps a service's image
-# only if the stack file names the same image as last time. The label com.docker.stack.image records that earlier name.
+# Warns about each service whose image would change at the next "docker stack deploy". The image stays if the stack file
+# names either the running image or the image of the last deploy. The label com.docker.stack.image has the latter.
 report_image_changes() {
   local file="$1"
   local stack deployed host images running previous next

@@ -1,14 +1,13 @@
-# Exits unless this host has etcd's tools, valid credentials and certificates, data that can be renamed, free loopback
-# ports, and the service that the inventory describes. These checks do not depend on quorum being lost, so a healthy
-# cluster passes them too. The credentials are read from the argument `directory`, which is the data directory or an
-# extracted backup.
+# Exits unless this host has the tools, credentials and certificates that a recovery needs. Its etcd data must also be
+# movable, the loopback ports must be free, and its service must match the inventory. A host in a healthy cluster passes
+# these checks too. The argument `directory` has the credentials: it is the data directory, or an extracted backup.
 require_recoverable_host() {
   local directory="${1:-${DATA_DIR}}"
   require_enough_virtual_memory
   require_etcd_tools 'etcd' 'etcdctl' 'etcdutl'
   require_own_etcd_credentials "${directory}" "restore a backup archive of ${HOST}: bash recover.sh --from FILE"
   require_valid_certificates "${directory}/certificates"
-  # A new address need not be in the certificate yet, because phase 3 signs a new certificate for it.
+  # Skip the check if this host has a new address, because phase 3 signs a new certificate for that address.
   if ! has_own_address_changed; then require_address_in_certificate "${directory}/certificates"; fi
   require_valid_api_certificates
   require_movable_etcd_data
@@ -25,8 +24,8 @@ require_installed_version_fits_backup() {
   require_version_fits_backup 'this machine' "${version}"
 }
 
-# Exits unless there is data or a backup to restore that matches the inventory's checksum, if it has one.
-# Also exits if a repeated attempt would restore different data than the first attempt.
+# Exits unless there is etcd data or a backup to restore. If the inventory names a backup with a checksum, the file must
+# match it. Once phase 2 has restored data, this also exits if --from asks for different data.
 # The arguments come from the inventory. Sets BACKUP_FILE and CREDENTIALS_DIR, and sets SOURCE to what is restored:
 #   local      this host's etcd/, or BACKUP_FILE if there is one and it is newer
 #   backup     BACKUP_FILE
@@ -57,8 +56,9 @@ select_restore_source() {
   if [[ -n "${BACKUP_FILE}" ]]; then load_backup; fi
 }
 
-# Exits if another server's etcd is running. That server has newer data than any backup, and may already have been
-# recovered, so no backup should be restored here. Without certificates, this machine can only test for open peer ports.
+# Exits if etcd is running on another server, because restoring a backup here would then be wrong. That server has newer
+# data than any backup, and may already have been recovered. Only the peer ports are tested, because this machine has no
+# certificates with which to query etcd.
 require_no_other_etcd_running() {
   local host listening
   local -a peer_urls=()
@@ -142,8 +142,8 @@ load_backup() {
   fi
 }
 
-# Exits because the backup and this machine have different CAs. The backup may still be the right one: a normal
-# installation on a new machine initializes an empty cluster with its own CA.
+# Exits with the error that the backup and this machine have different CAs. This can happen even with the right backup:
+# installing the Control Plane on a new machine initializes an empty cluster, which has a CA of its own.
 die_of_backup_ca_mismatch() {
   local stop_command
   stop_command=$(get_stop_command)
@@ -151,9 +151,9 @@ die_of_backup_ca_mismatch() {
     "use a backup of this cluster. The exception is a new machine on which an empty cluster was initialized. In that case, stop that cluster (${stop_command}), and set it aside, as root: mkdir ${DATA_DIR@Q}/initialized && mv ${DATA_DIR@Q}/{etcd,certificates,generated.config.json,initialized}"
 }
 
-# Exits unless the data to restore is intact and fits on the disk, the Control Plane is of the release that wrote it,
-# and no server that answers has a higher revision. Without --from, it also exits if a local backup has a higher
-# revision.
+# Exits unless the data to restore is intact, and at least as new as that of every server that answers.
+# The data must also fit on the disk, and the installed Control Plane must be the release that wrote it.
+# Without --from, the data must also be at least as new as every local backup.
 # Sets LOCAL_BACKUPS. If this host's etcd is not running, also sets FILE_REVISION, the revision of etcd's database file.
 require_usable_restore_source() {
   local own_revision
@@ -173,8 +173,8 @@ require_usable_restore_source() {
   elif [[ "${SOURCE}" == 'local' ]]; then
     require_usable_local_etcd_data
     LOCAL_BACKUPS=$(list_backups_by_revision)
-    # The revision of this host's data may still be unknown. In that case, phase 1 compares it with the other servers
-    # and the backups, before anything is stopped.
+    # If the revision of this host's data is still unknown, the checks for newer data are skipped here. Phase 1 makes
+    # them later, before it stops anything.
     if [[ -n "${BACKUP_FILE}" ]]; then
       own_revision=$(get_own_revision)
       if ((BACKUP_REVISION > ${own_revision:-0})); then require_installed_version_fits_backup; fi
@@ -220,8 +220,8 @@ require_room_to_restore() {
   require_free_space "${BACKUP_FILE}" "$((snapshot_size > file_size ? 2 * snapshot_size / file_size + 1 : 2))"
 }
 
-# Exits if the backup has a voting member that the inventory lacks, unless the operator has fenced that member. The
-# inventory may be out of date, in which case the member could still be running.
+# Checks that every voting etcd member in the backup is either in the inventory or named in --fenced. Any other member
+# could still be running, because the inventory may be out of date.
 require_backup_voters_fenced() {
   local voter
   for voter in ${BACKUP_VOTERS}; do

@@ -1,5 +1,6 @@
--- Lists this instance's commits, so that compare-commits.jq can find where the histories of two instances have forked.
--- The parameter `until` is the lower of their next transaction ids, so that both instances list the same range of ids.
+-- Lists this instance's commits, so that compare-commits.jq can find where two instances have diverged.
+-- Both instances get the same parameter `until`, so that they list the same range of transaction ids. It is
+-- the next transaction id of the instance that is further behind.
 --   shared_range   {XID: [TIME, IS_OWN]} for the 100,000 ids below `until`. TIME is null for a commit that has no
 --                  timestamp, as happens to some of Spock's own commits in WAL replay
 --   later          how many commits have an id of `until` or higher. The other instance cannot have those. At most two

@@ -1,6 +1,6 @@
--- Makes a subscription resume at the given LSN, by moving its replication origin. The move is retried for 20 s, because
--- the Spock apply worker briefly locks the origin whenever it tries to connect. A worker that still has the lock after
--- 2 s is terminated, because it is stuck on a dead connection to the old primary.
+-- Makes a subscription resume at the given LSN, by moving its replication origin. Spock's apply worker
+-- locks the origin briefly each time it tries to connect, so the move is retried for 20 s. After 2 s, a
+-- worker that still has the lock is terminated: it is stuck on a dead connection to the old primary.
 -- Writes: pg_replication_origin_advance and pg_terminate_backend
 SET plan.slot = :'slot';
 SET plan.position = :'position';

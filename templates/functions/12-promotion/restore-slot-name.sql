@@ -1,6 +1,6 @@
--- Renames a subscriber's slot back after a promotion, so that the subscriber can resume replication. The
--- temporary name is plan_recovery_PEER, and the parameter `slot` is the normal name. The slot is simply dropped
--- if the parameter is empty, or if Postgres has invalidated the slot for retaining too much WAL.
+-- Lets a subscriber resume replication after a promotion. Renames its slot from the temporary name
+-- plan_recovery_PEER back to the normal name, which is the parameter `slot`. Drops the slot instead if
+-- `slot` is empty, or if Postgres has invalidated the slot for retaining too much WAL.
 -- Writes: pg_copy_logical_replication_slot and pg_drop_replication_slot
 SELECT pg_copy_logical_replication_slot(slot_name, :'slot') FROM pg_replication_slots
 WHERE slot_name = 'plan_recovery_' || :'peer' AND :'slot' <> '' AND wal_status IS DISTINCT FROM 'lost'

@@ -23,15 +23,15 @@ save_timer_state() {
 has_backup_timer() { [[ -e "/etc/systemd/system/plan-${CLUSTER}-${HOST}-snapshot.timer" ]]; }
 
 # Succeeds if this server should have backup and monitoring timers, but still lacks them. The argument `state` is the
-# value of its etcd key plan-recovery/set-up/HOST. The timers can be missing even if the key says `installed`. That
-# happens if the recovery host is a new machine: it was never removed, so its key never became `pending`.
+# value of the etcd key plan-recovery/set-up/HOST. A recovery host on a new machine lacks the timers although its state
+# is `installed`. Only the removal of a host sets `pending`, and the recovery host is never removed.
 is_missing_timers() {
   local state="$1"
   [[ "${state}" == 'pending' ]] || { [[ "${state}" == 'installed' ]] && ! has_backup_timer; }
 }
 
-# If a server that is being removed had backup timers, records in etcd that its replacement needs them too. Earlier
-# releases of plan did not record which servers have timers. Such a server is assumed to have them if this host does.
+# Records in etcd that the replacement for a removed server needs backup timers, if the removed server had them.
+# Earlier releases did not record who has timers. Without a record, the removed server is assumed to match this host.
 record_replacement_needs_timers() {
   local host="$1"
   local state
@@ -43,8 +43,8 @@ record_replacement_needs_timers() {
   fi
 }
 
-# Records in etcd that this server should have backup timers. This is done before the first backup, so that the backup
-# includes that key. On a replacement machine, the key stays `pending` until the first backup has succeeded.
+# Records in etcd that this server should have backup timers. Call this before the first backup, so that the backup
+# includes the record. On a replacement machine, the state stays `pending` until the first backup has succeeded.
 record_timers_wanted() {
   local state
   state=$(get_timer_state "${HOST}")

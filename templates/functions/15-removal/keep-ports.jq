@@ -1,6 +1,6 @@
-# Reads an API request and the database's resources. Replaces each port 0 in the request, which means any free port,
-# with the port that is in use. A spec has only one port for all instances of a node or a service, so the port on the
-# first host is used.
+# Makes a database update keep the ports that are in use. Reads the API request, and then the database's
+# resources. Port 0 in the request means "any free port", so each 0 is replaced with the current port. A
+# spec has only one port for all instances of a node or service, so the port on the first host is taken.
 input as $request | input as $resources | $request
 | .spec.nodes |= map(. as $node
   | first($resources["database.instance"][]?.spec

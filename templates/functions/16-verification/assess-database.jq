@@ -7,6 +7,7 @@
 include "failovers";
 include "rules";
 
+# Formats the length of an array out of $total, such as "2/3".
 def ratio($total): if $total == 0 then "-" else "\(length)/\($total)" end;
 # Whether a finding is a failed check, or a check that could not tell.
 def is_fault: .status == "broken" or .status == "unknown";
@@ -42,8 +43,8 @@ add | . as $db | (.nodes | length) as $nodes | [.instances[]? | select(.state.is
 # Collect the warnings about missing rows (`notes`) that have to be saved:
 # - each warning that is not saved yet
 # - each warning that another host has left in etcd
-# - a saved warning about a health fault, if the rows have been compared since. Rows are never compared during
-#   such a fault, so the fault must have happened again
+# - a warning about a fault that has come back. If rows were compared after the warning was saved, the fault
+#   had ended by then, because rows are never compared during such a fault
 | [.notes[]?] as $listed
 | ($listed - (.verdict.notes // "" | split("\n"))) as $uncompared
 | def unless_in($earlier): .note | values | select(IN($earlier[] | sub(" \\(noted [^)]*\\)$"; "")) | not);

@@ -2,10 +2,11 @@
 --   etcd_hosts       the etcd endpoints in its patroni.yaml. The rest of that file, which has secrets, is not returned
 --   ready_slots      the logical slots that would survive a promotion. A replica's copy of a slot does not survive
 --                    until its initial synchronization has finished
---   lacks_snapshots  spock.failover_slots_database is empty, so Spock gives a replica's copies of the slots no
---                    consistent snapshot
---   awaited_slots    set if logical replication is waiting for standbys that are not connected. `setting` names the
---                    parameter that requires them. `absent` lists their slots, and `others` lists the remaining slots
+--   lacks_snapshots  true if a failover could skip commits because spock.failover_slots_database is empty.
+--                    Spock then copies the slots to a replica without a consistent snapshot
+--   awaited_slots    set if logical replication is waiting for disconnected standbys. `setting` is the
+--                    parameter that lists the standbys' slots. `absent` has the inactive slots in that
+--                    list, and `others` has the active ones
 WITH slots AS (SELECT * FROM pg_replication_slots WHERE database = current_database()),
   standbys AS (
     SELECT name AS setting, string_agg(slot[1], ', ') FILTER (WHERE active IS NOT true) AS absent,
@@ -13,7 +14,7 @@ WITH slots AS (SELECT * FROM pg_replication_slots WHERE database = current_datab
     FROM pg_settings, regexp_matches(lower(setting), '\w+', 'g') AS slot
     LEFT JOIN pg_replication_slots ON slot_name = slot[1]
     WHERE name IN ('spock.pg_standby_slot_names', 'synchronized_standby_slots') GROUP BY name
-    -- Spock can be configured to wait for only some of the listed standbys.
+    -- Postgres waits for all listed standbys. Spock needs only standby_slots_min_confirmed of them, if set.
     HAVING name = 'synchronized_standby_slots' OR count(*) FILTER (WHERE active)
       < coalesce(nullif(current_setting('spock.standby_slots_min_confirmed', true)::int, -1), count(*)))
 SELECT jsonb_build_object(

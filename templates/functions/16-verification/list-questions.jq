@@ -1,10 +1,13 @@
-# Verification queries a database's instances in three rounds. Prints INSTANCE QUERY ARGUMENT for each query of $round:
-#   states     reads each instance's role and WAL positions. This round must precede the sync events. Otherwise a
-#              subscriber that is ahead of its provider's WAL would seem to have received an event that it skipped
-#   probes     makes each primary send a sync event (a test message) and close a WAL segment, because statistics prove
-#              nothing about an idle primary. Also checks that each replica and its primary have each other's latest
-#              commits, because a replica can be streaming although it has diverged
-#   arrivals   checks that the sync events have arrived and the segments are archived. Then looks for signs that
+# Prints the queries for one round of a database's verification, as lines of INSTANCE QUERY ARGUMENT.
+# $round is one of these, in this order:
+#   states     reads each instance's role and WAL positions
+#   probes     makes each primary send a sync event (a test message) and close a WAL segment, because
+#              statistics prove nothing about an idle primary. Also checks that each replica and its primary
+#              have each other's latest commits, because a replica can be streaming although it has diverged
+#   arrivals   checks that the sync events have arrived and the segments are archived. Then looks for signs
+#              that the nodes have diverged
+# The positions must be read before the sync events are sent. Otherwise a subscriber that is ahead of its
+# provider's WAL would skip an event, and still seem to have received it.
 #              the nodes have diverged
 include "answers";
 

@@ -44,8 +44,8 @@ start_first_backup() {
   echo "${task}"
 }
 
-# Warns if the node's instance with the lowest id is a replica, because Control Plane 0.10 then refuses a backup. This
-# happens after a failover, or if an older release of these scripts added the replicas before the first backup.
+# Warns if Control Plane 0.10 will refuse to back up a node. It refuses while the node's instance with the lowest id is
+# a replica. That happens after a failover, or if an older release of plan added the replicas before the first backup.
 warn_if_replica_sorts_first() {
   local database="$1" node="$2"
   local directory="${SHARED_SCRATCH}/databases/${database}"

@@ -1,9 +1,9 @@
 # Prints the metadata to save for a database: the replication sets, sequences and objects that each node should get if
 # it is ever rebuilt. Reads the nodes' current and previously saved metadata, and then the list of what each node lacks.
 # Prints nothing while a rebuilt node is incomplete, so that its incomplete state is not saved.
-# A removed node keeps its saved entry, so that it can be rebuilt. The saved subscriptions to it are kept too. If an
-# object has changed on the surviving nodes, the removed node's entry gets the new definition. Otherwise the old
-# definition would later look like something that only the removed node had.
+# A removed node keeps its saved entry, and the subscriptions to it, so that it can be rebuilt.
+# If an object has changed on the surviving nodes, the removed node's entry gets the new definition too.
+# Otherwise the old definition would later be mistaken for an object that only the removed node had.
 input as {$metadata, $saved_metadata} | input as $drift
 | [$metadata | to_entries[] | select($saved_metadata[.key])
   | .value.system == $saved_metadata[.key].system] as $are_same

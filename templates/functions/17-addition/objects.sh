@@ -15,8 +15,8 @@ add_schema_objects() {
       | $metadata[0] | map_values(.objects = $objects[.instance])' 4<<<"${metadata}"
 }
 
-# Prints a line for each schema object, setting or grant that is missing or different on a copied node: see
-# jq_compare_objects.
+# Compares a copied node with its source node. Prints a line of JSON for each schema object, setting or grant that is
+# missing or different on the copy. jq_compare_objects defines the fields.
 compare_schema_objects() {
   local database="$1" node="$2"
   local name
@@ -63,9 +63,8 @@ report_missing_objects() {
   done <<<"${findings}"
 }
 
-# Saves each node's replication sets, sequences and objects in etcd, as the state that the node should get if it is ever
-# rebuilt. Saves nothing while a rebuilt node is incomplete, because its incomplete state would become the expected
-# state.
+# Saves each node's replication sets, sequences and schema objects in etcd, so that a rebuilt node can get them back.
+# Saves nothing while a rebuilt node still lacks some of them, because the saved metadata would then lack them too.
 save_node_metadata() {
   local database="$1"
   local database_file="${SCRATCH}/metadata-database.json" name metadata drift saved_metadata
@@ -80,8 +79,8 @@ save_node_metadata() {
   saved_metadata=$(jq_merge_saved_metadata -nc <<<"${metadata} ${drift}") || return
   if [[ -z "${saved_metadata}" ]]; then return 0; fi
   store_node_metadata_in_etcd "${database}" <<<"${saved_metadata}" || return
-  # Tell the backup script if the saved metadata has changed. Ignore the position of any sequence that fills a column:
-  # it advances all the time, and can be recovered from the column's values.
+  # Create a file that tells the backup script that the saved metadata has changed. A sequence that fills a column may
+  # advance without counting as a change. It advances all the time, and the column's values reveal its position.
   if is_true -n '[input.saved_metadata, input] | del(.[][].sequences[]? | select(.table).next) | first != last' \
     <<<"${metadata} ${saved_metadata}"; then
     : >"${SCRATCH}/changed-metadata"

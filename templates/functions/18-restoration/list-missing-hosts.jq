@@ -2,8 +2,9 @@
 # request, which has the old spec, and then the current spec. Prints:
 #   hosts           each host that still lacks a node or a service
 #   first_backups   the restored node, because it needs a new backup
-# The caller saves both in etcd, so that those hosts are added back like removed hosts.
-# Lists a spec's assignments as [HOST, NODE or SERVICE].
+# The caller saves both lists in etcd. The scripts then add those hosts back as if they had been removed.
+
+# Lists where a spec places its nodes and services, as pairs of [HOST, NODE or SERVICE].
 def placement: [.spec | .nodes, .services | .[]? | [.host_ids[] as $host | [$host, .name // .service_id]][]];
 
 (input | .revised // .request) as $old | input as $restored | $restored.spec.nodes[0].name as $source_node

@@ -1,7 +1,7 @@
 # Writes backups. An archive is built in snapshots/.partial, and gets its final name once it is verified and on disk.
 
-# Exits unless this host's etcd member has a leader. A backup needs a login, which etcd accepts only with a leader. Also
-# points etcdctl at this host's member.
+# Exits unless this host's etcd member has a leader. Without a leader, etcd rejects the login that a backup needs.
+# Also sets ETCDCTL_ENDPOINTS, so that later etcdctl commands go to this host's member.
 require_local_etcd_has_leader() {
   export ETCDCTL_ENDPOINTS="${CLIENT_URL_OF["${HOST}"]}"
   if ! poll_until 5 'an etcd leader' yes probe_etcd_has_leader "${ETCDCTL_ENDPOINTS}"; then
@@ -11,8 +11,8 @@ require_local_etcd_has_leader() {
   fi
 }
 
-# Exits unless there is room for a backup, which briefly needs two copies of the etcd database. If backups share a disk
-# with etcd's data, there must also be room for the three copies that a recovery needs.
+# Exits unless there is room for a backup. Writing a backup briefly takes twice the size of the etcd database. If etcd's
+# data is on the same disk, five times that size must be free, because a recovery needs room for three more copies.
 require_backup_space() {
   local directory="${DATA_DIR}/plan-recovery/snapshots"
   local devices size available
@@ -41,8 +41,8 @@ is_listed_in_fstab() {
 }
 
 # Exits unless the disk has room for another backup.
-# The check is postponed if an interrupted backup has left files behind, because those may be what fills the disk.
-# create_backup removes them, and then checks the space.
+# If an interrupted backup has left files behind, the space is not checked here, because those files may be filling the
+# disk. create_backup deletes them, and checks the space then.
 require_room_for_backup() {
   require_responding_backup_disk
   if [[ ! -d plan-recovery/snapshots/.partial ]]; then require_backup_space; fi
@@ -53,8 +53,8 @@ require_responding_backup_disk() {
   require_responding_file_system "${DATA_DIR}/plan-recovery/snapshots" 'start the file server, then run this script again'
 }
 
-# Exits unless this is the only backup or rehearsal that is running here. Takes a lock that keeps others from starting.
-# A host's very first backup takes the lock later, because the directory to lock does not exist yet.
+# Exits unless this is the only backup or rehearsal that is running here. Locks plan-recovery/ to keep others out.
+# Does nothing if that directory does not exist yet. A host's first backup therefore takes the lock in a later call.
 lock_backups() {
   if [[ -n "${BACKUP_LOCK_FD:-}" || ! -d plan-recovery ]]; then return; fi
   exec {BACKUP_LOCK_FD}<plan-recovery

@@ -15,7 +15,7 @@ ask_about_lost_zone() {
   echo "${decisions}"
 }
 
-# Prints the default answer to the question about a zone. It repeats the operator's earlier decisions about these hosts.
+# Formats the operator's earlier decisions about a zone's lost hosts as a default answer, like `return host-2=replace`.
 format_zone_decisions() {
   local hosts="$1"
   local host decision usual="${LOST_HOST_ACTION_OF["${hosts%% *}"]:-return}" exceptions=''
@@ -29,9 +29,9 @@ format_zone_decisions() {
   echo "${usual}${exceptions}"
 }
 
-# Parses an answer such as `return host-2=replace`. Prints HOST=DECISION for each host, or nothing if the answer is
-# invalid. An answer may consist of exceptions alone. The other hosts then keep their earlier decisions.
-# `reattach` is valid only as HOST=reattach.
+# Parses an answer such as `return host-2=replace`: a decision for the whole zone, and exceptions for single hosts.
+# Prints HOST=DECISION for each host, or nothing if the answer is invalid. If the answer has only exceptions, the other
+# hosts keep their earlier decisions. `reattach` can be chosen only for single hosts, not for the whole zone.
 parse_zone_answer() {
   local typed="$1" hosts="$2" reattachable="$3"
   local word host decision usual=''

@@ -1,6 +1,7 @@
-# Prints what an earlier attempt at phase 1 decided and restored. $plan has the promotion rule and the steps of
-# that attempt's restore plan. Earlier releases wrote marker files instead. From those files, $current has the
-# revision at which etcd lost its leader, and $markers has the names of the other markers.
+# Prints what an earlier attempt at phase 1 decided and restored. $plan has that attempt's promotion rule
+# and steps. Older releases saved these facts in marker files, which are passed in two other arguments:
+#   $current   the revision at which etcd lost its leader
+#   $markers   the names of the other marker files that exist
 def has_marker($name): $markers | contains($name);
 {earlier: {
   promotion: ($plan.promotion // if $current == "" then null else

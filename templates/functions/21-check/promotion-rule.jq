@@ -6,6 +6,7 @@
 # Only the operator can rule out a partition, because from this host it can look like a power failure.
 # Evidence of a missed failover overrides what the operator says.
 
+# Returns this host's entry in the list of servers.
 def own: .host as $host | .servers[] | select(.id == $host);
 def other_servers: .host as $host | .servers[] | select(.id != $host);
 def has_flag($flag): any(.marks[]; . == $flag);
@@ -14,17 +15,17 @@ def own_revision: own.revision // .data.fileRevision;
 def survivors: [other_servers | select(.state == "running" or has_flag("stopped")).id];
 def running_clients: [.clients[] | select(.state == "running").id];
 
-# Says which data is restored. The result "freshest" means that a snapshot from the inventory seems newer than
-# the local etcd data. Phase 1 then compares the two, and uses the newer.
+# Says which data is restored, such as "own" for this host's etcd data. "freshest" means that the inventory
+# names a backup that seems newer than this host's data. Phase 1 then compares the two, and uses the newer.
 def restore_source:
   if .source != "local" then .source
   elif .backup != null and .backup.revision > (own_revision // 0) then "freshest"
   else "own" end;
 
-# Returns the revision at which the local etcd lost its leader. Returns null if that etcd may have been down,
-# and so may have missed changes. A member that restarts without quorum does not answer at all, so the answer
-# "no leader" proves that it kept running. After phase 1 has stopped etcd, the first check's result is reused,
-# unless the revision has grown.
+# Returns the revision at which this host's etcd lost its leader, provided that this etcd never went down.
+# Otherwise returns null, because it may have missed changes. The answer "no leader" proves that etcd stayed
+# up, because a member that restarts without quorum does not answer at all. Once phase 1 has stopped etcd,
+# the revision from the earlier attempt is returned, unless the data has since reached a higher revision.
 def leaderless_revision:
   .earlier.promotion.currentRevision as $earlier
   | if .source == "local" and (own | .reportsNoLeader and (has_flag("moved") | not)) then own.revision
@@ -50,10 +51,12 @@ def reason_to_hold:
     elif could_absent_servers_elect_leader and .options["--no-partition"] == null then "partition"
     else null end;
 
-# Returns the promotion rule (hold-all or keep-primaries), and the hosts that are known to be running or lost.
-# A client host that does not answer counts as lost. It needs no fencing: without etcd, Patroni demotes any
-# primary that has replicas. A client host whose machine answers but whose Control Plane is down may have
-# rebooted, so it is in neither list.
+# Returns the promotion rule. `hold-all` holds every node with replicas. `keep-primaries` has two lists:
+#   runningHosts   a primary on one of these hosts stays the primary
+#   lostHosts      a replica that has caught up can be promoted without waiting for these hosts
+# A client host that does not answer counts as lost. It needs no fencing, because without etcd, Patroni
+# demotes any primary that has replicas. If only its Control Plane is down, a client host is in neither
+# list: it is not lost, but it may have rebooted.
 def promotion:
   reason_to_hold as $reason
   | if $reason != null then {rule: "hold-all", $reason, currentRevision: null, runningHosts: [], lostHosts: []}

@@ -1,5 +1,5 @@
-# Prints `starting` if Swarm is running a service or is about to, and otherwise `down`. Without a leader, Swarm starts
-# nothing. But a Docker that started less than 45 s ago may still find its leader, so that also counts as `starting`.
+# Prints `starting` if a Swarm service is running or about to run, and otherwise `down`. A Swarm without a leader starts
+# no service. Even so, this prints `starting` in the first 45 s after Docker starts, because a leader may yet be found.
 probe_service_starting_or_down() {
   local service="$1"
   local containers replicas docker_start now state='down'

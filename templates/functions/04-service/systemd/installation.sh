@@ -25,6 +25,7 @@ list_environment_files() {
   done
 }
 
+# Prints the paths of the API's TLS files, as set in the unit's environment or in the configuration file.
 list_tls_files() {
   local path
   get_drop_in_setting Environment | xargs -r printf '%s\n' | extract_tls_paths_from_env || return

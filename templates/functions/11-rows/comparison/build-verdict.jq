@@ -6,19 +6,21 @@
 #   questions                  the tables on which the operator has yet to decide
 #   is_unfinished, is_total    whether the comparison ran out of time, and whether it was to cover all tables
 #   tables                     the tables to compare again
-#   gaps                       why nodes may lack commits. Kept while rows differ, as the original evidence is deleted
-#   checked                    {NODE: TIME}: the comparison has covered what Spock had discarded there by that time
+#   gaps                       why nodes may lack commits. This is kept as long as rows differ, because the
+#                              original evidence is deleted
+#   checked                    {NODE: TIME}: the comparison covers the transactions that Spock discarded on
+#                              NODE up to TIME
 #   notes                      the saved warnings about missing rows that the comparison has covered
 #   accepted                   the differences that the operator has decided to leave: see accept-differences.sql
 include "plan-words";
 
-# The reasons why nodes may lack commits, limited to the tables that still differ.
+# Returns the entries of `gaps` (why nodes may lack commits) that concern a table that still differs.
 def remaining_missed_commits: (INDEX(.changes[].table, open_questions[].table; .) + .accepted) as $differing
   | [.gaps[]? | select(if .name then $differing[.name] else $differing != {} end)];
 
-# Shortens the list of row hashes ("fingerprints") that identifies the differences accepted by the operator. The
-# next comparison must pass this list to psql in a single argument. If the list is too long, only one hash for each
-# table is kept, or none. At worst, the operator is asked about those rows again.
+# The operator can accept rows that differ, and each such row is remembered by a hash, its "fingerprint".
+# Shortens the list of fingerprints if it is too long for the single psql argument that the next comparison
+# passes it in. Keeps one hash for each table, or none. At worst, the operator must accept the rows again.
 def shorten_fingerprints:
   def shorten(rule): if (tojson | length) > 30000 then (.[] | objects) |= rule else . end;
   shorten(map_values(.[:1])) | shorten({});

@@ -26,8 +26,8 @@ BEGIN
   LOOP
     PERFORM pg_temp.perform(target, format('pg_temp.check_references(%L)', wanted));
   END LOOP;
-  -- Check for unapproved changes last. Changes to a newly copied node need no approval while it is closed to
-  -- clients, but the node may have been opened during this transaction.
+  -- Changes to a newly copied node need no approval while that node is closed to clients. Check approval
+  -- last, because the node may have been opened to clients during this transaction.
   wanted := NULL;
   IF target IN (SELECT node FROM pg_temp.find_unapproved()) THEN
     RAISE 'the changes are not approved, and the node is not a new copy that is closed to clients';

@@ -3,15 +3,16 @@ include "natural-order";
 
 # Formats a number with its noun, such as "2 rows".
 def count($noun): "\(.) \($noun)\(if . == 1 then "" else "s" end)";
-# Joins the first three items, and says how many more there are.
+# Formats an array as a short list, such as "a, b, c and 2 more".
 def list: (.[:3] | join(", ")) + if length > 3 then " and \(length - 3) more" else "" end;
+# Describes the totals of a list of row changes, such as "2 inserts, 1 delete".
 def describe_counts: . as $all
   | [("insert", "update", "delete") as $noun | [$all[]["\($noun)s"]] | add
     | select(. > 0) | count($noun)] | join(", ");
 # Describes row changes for each node, such as "n1 (2 inserts) and n2 (1 delete)".
 def describe_by_node: group_by(.node | natural_key) | map("\(.[0].node) (\(describe_counts))") | join(" and ");
-# Describes a "question": a table on which the operator must decide. `obstacle` is set if the table could not be
-# compared, and says why.
+# Says why the operator must decide what to do with a table. Such a table is called a "question". If the
+# table could not be compared, its field `obstacle` has the reason, and is returned as it is.
 def describe_question: .obstacle
   // if .rows == 0 then "the nodes agree on \(.table), but may all lack some of its writes"
     elif .unseen == .rows then "\(.rows | count("row")) of \(.table) changed too often to be compared"

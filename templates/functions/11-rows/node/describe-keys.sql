@@ -17,8 +17,8 @@ LANGUAGE sql RETURN (
   FROM pg_temp.split_tuple(t.id, data, infomask, infomask2, bits) AS attributes,
     unnest(t.key_numbers) WITH ORDINALITY AS key (number, place));
 
--- Returns the on-disk bytes of the key of a tuple from the WAL. Such a tuple starts with the last 5 of the 23 bytes
--- of its header. Then come its null bitmap and its data.
+-- Takes a tuple as a WAL record stores it, and returns the on-disk bytes of its key. The WAL keeps only the
+-- last 5 bytes of the 23-byte tuple header. The null bitmap and the data follow those 5 bytes.
 CREATE FUNCTION pg_temp.encode_wal_key(t tables, tuple bytea) RETURNS text LANGUAGE sql RETURN (
   SELECT pg_temp.encode_key_bytes(t, substr(tuple, 6 + get_byte(tuple, 4) - 23), infomask, infomask2, (
     SELECT string_agg(get_bit(tuple, 40 + bit)::text, '' ORDER BY bit)

@@ -3,8 +3,8 @@
 --   shape       what has to be the same on all nodes to compare the table
 --   key_text    the row's key as an array of text. Without a key, it is the row's hash
 --   hash        a hash of the columns that replication keeps equal
---   scan_hash   like `hash`, except for a recently written row with delta-apply columns. Such a row may be equal only
---               by chance, so it gets a different hash on each node, which has it examined again
+--   scan_hash   normally the same as `hash`. A recently written row with delta-apply columns may match on
+--               all nodes only by chance. Such a row gets a different hash on each node, to force a recheck
 --   is_shared   whether the row is replicated: it passes the row filter, or came from another node
 --   key_match   whether row `t` has the key in `s`. Operators are schema-qualified, so that users cannot replace them
 --   has_deltas          the table has delta-apply columns
@@ -106,8 +106,8 @@ SELECT id, id::regclass::text COLLATE "C" AS name, pg_temp.get_root(id) AS root,
   ROW(key_definition, definition, has_updates, has_deletes)::text AS shape,
   key_list, key_definition, key_match, key_names, key_numbers, has_portable_key, has_plain_key,
   row_json, whole_json, hash, caveat, has_deltas,
-  -- A replicated update omits unchanged TOAST values, so it is sure to replace the whole row only if the TOAST
-  -- table is empty. The size of that table is read from its file, because pg_relation_size would wait for a lock.
+  -- A replicated update omits unchanged TOAST values. So has_whole_updates requires an empty TOAST table.
+  -- The TOAST table's size is read from its file, because pg_relation_size would wait for a lock.
   caveat IS NULL AND coalesce((pg_stat_file(pg_relation_filepath(reltoastrelid), true)).size, 0) = 0
     AND id NOT IN (SELECT tgrelid FROM pg_trigger WHERE tgenabled IN ('A', 'R') AND NOT tgisinternal)
     AS has_whole_updates,

@@ -5,8 +5,8 @@ get_instance_parent_directory() { echo "${DATA_DIR}"; }
 get_control_plane_utc_offset() { echo '+0000'; }
 
 # Waits for the Control Planes on client hosts to report as healthy. Phase 4 restarts them, and a database cannot be
-# updated until they are back. This waits for every client host whose machine answers, even if its Swarm node is not
-# ready. After `docker swarm init --force-new-cluster`, a worker can take a while to reconnect to the manager.
+# updated until they are back. A client host is waited for if its machine answers. Its Swarm node need not be ready,
+# because a worker can take a while to reconnect to the manager after --force-new-cluster.
 wait_for_restarted_clients() {
   local lost_hosts="$1"
   local host replicas now

@@ -1,8 +1,10 @@
 # Converts the output of "docker service inspect" to a stack file for $stack. Fails if a service uses secrets
 # or configs, because those are lost with the Swarm. The network and the number of replicas are not read: the
 # Control Plane always runs as one replica on the host network.
+
+# Quotes a value for YAML. Doubles each $, so that Docker does not expand it as a variable.
 def quote: tojson | split("$") | join("$$");
-# Prints one YAML line NAME: VALUE, or nothing if the value is empty.
+# `field` prints the YAML line NAME: VALUE, and `list` prints a YAML list. Both skip an empty value.
 def field($indent; $name): values | select(. != [] and . != {}) | "\($indent)\($name): \(quote)";
 def list($indent; $name): select(length > 0) | "\($indent)\($name):", (.[] | "\($indent)  - \(quote)");
 def non_docker_labels: (. // {}) | with_entries(select(.key | startswith("com.docker.stack.") | not));
@@ -20,6 +22,7 @@ def volume: select(.Target != "/plan-recovery")
     + if .BindOptions.Propagation then {bind: {propagation: .BindOptions.Propagation}} else {} end
   | with_entries(select(.value != null));
 
+# Prints the lines of the stack file for one service.
 def service: .TaskTemplate.ContainerSpec as $container
   | if ($container.Secrets + $container.Configs | length) > 0 then error("secrets or configs") else . end
   | "  \(.Name | ltrimstr($stack + "_") | quote):",
