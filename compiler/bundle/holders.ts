@@ -8,7 +8,7 @@ export type ScriptHosts = ReadonlyMap<string, string>;
 /** Which archives contain a file of the bundle. */
 export type Holder =
   | { readonly kind: 'everyone' }
-  /** Only the complete archive contains the file. */
+  /** The file is only in the archive of the whole bundle, and in no host's archive. */
   | { readonly kind: 'reviewer' }
   /**
    * A file of kind `script` goes only into the archive of its host. A file of kind `document` goes to every server, and
@@ -30,9 +30,9 @@ export function mapFilesToArchives(paths: readonly string[]): ReadonlyMap<string
 }
 
 /**
- * Finds the files that are missing on purpose, because the bundle comes from one host's archive. Maps each such file to
- * a host whose archive has it. A host's scripts are missing on purpose only if all of them are missing, while another
- * host's scripts are present.
+ * Finds the files that are missing on purpose. A bundle unpacked from one host's archive lacks the other hosts' files.
+ * Maps each such file to a host whose archive has it. A host's scripts count as omitted only if all of them are
+ * missing, and some other host's scripts are present.
  */
 export function findOmittedFiles(
   holders: ReadonlyMap<string, Holder>,

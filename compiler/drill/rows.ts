@@ -32,7 +32,7 @@ export function readSetAsideRows(host: string): readonly string[] {
     .flatMap((name) => readCommittedRows(host, name));
 }
 
-/** Returns the host of each instance, for the simulated database node that has a replica. */
+/** Maps instance ids to hosts. Covers only the simulation's one database node that has a replica. */
 function readInstanceHosts(): ReadonlyMap<string, string> {
   const entries = listSimulationDirectory('state/instance').map((id) => [
     id,

@@ -21,7 +21,7 @@ export interface ZonedCluster {
 
 export interface ZoneRisk extends Pick<Diagnostic, 'what' | 'why' | 'remedy'> {
   readonly code: 'INV068' | 'INV069' | 'INV070';
-  /** The host at which a diagnostic points. */
+  /** The id of the host whose inventory entry is shown as the location of this risk. */
   readonly host: string;
 }
 

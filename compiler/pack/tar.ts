@@ -118,7 +118,7 @@ function readTarEvent(parser: Parser): ParseEvent | undefined {
   }
 }
 
-/** Whether a tar entry has no extension headers, except for a pax header that holds only its path. */
+/** Whether a tar entry's extension headers are acceptable: either none, or one pax header with only the path. */
 function hasOnlyExpectedHeaders({ path, extended }: EntryData, extensions: Buffer): boolean {
   if (extended === undefined) return extensions.length === 0;
   return extensions.subarray(block).equals(new Pax({ path }).encode().subarray(block));

@@ -25,7 +25,10 @@ export function getFirstRecoveryHost(plan: Plan): string {
   return listRecoveryHosts(plan)[0] as string;
 }
 
-/** Lists the commands of a recovery on one recovery host. recover.sh applies the same rule in choose_recovery_host_and_scripts. */
+/**
+ * Lists the commands of a whole recovery, for a given recovery host. Each command says on which host it runs. In
+ * recover.sh, choose_recovery_host_and_scripts applies the same rule.
+ */
 export function listCommands(
   plan: Plan,
   recoveryHost = getFirstRecoveryHost(plan),

@@ -46,7 +46,9 @@ export const entrySchema = z.discriminatedUnion('event', [startEntry, endEntry])
 export type Finding =
   | { readonly kind: 'api' | 'verified' }
   | { readonly kind: 'decisions'; readonly decisionByHost: Readonly<Record<string, string>> }
-  /** An instance was chosen for promotion. The field `node` is set once the promotion has begun. Older logs lack it. */
+  /**
+   * An instance was chosen for promotion. If `node` is set, the promotion has also begun. Older logs never set `node`.
+   */
   | {
       readonly kind: 'candidate';
       readonly instance: string;

@@ -29,8 +29,8 @@ function findScriptRole(path: string): Role | undefined {
 }
 
 /**
- * Whether this is triage.sh, recover.sh or promote.sh. A typical recovery runs these three, although plan.json does not
- * list them as steps. The operator runs the first two, and other scripts start promote.sh.
+ * Whether a typical recovery runs this script although plan.json does not list it as a step. That is true of triage.sh
+ * and recover.sh, which the operator runs, and of promote.sh, which other scripts start.
  */
 export function isUnlistedUsualScript(path: string): boolean {
   return (

@@ -1,6 +1,6 @@
 # The backups that triage.sh offers as restore sources.
 
-# Starts verifying each backup that could be restored. The triage report waits only for the first. The order is:
+# Starts verifying the candidate backups. The triage report waits only for the first backup's result. The order is:
 #   the backups that --from and the inventory name;
 #   the ten newest local backups;
 #   the snapshots of earlier recoveries.

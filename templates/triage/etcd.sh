@@ -1,5 +1,6 @@
-# What triage.sh reports besides quorum: etcd's alarms, and the database nodes on which a recovery blocks promotion.
+# Collects two more findings for triage.sh: etcd's alarms, and the database nodes whose promotion is on hold.
 
+# Prints the etcd client URLs of all servers, separated by commas.
 get_client_urls() {
   local row mode client_url
   for row in "${ENDPOINTS[@]}"; do

@@ -1,7 +1,8 @@
-# triage.sh saves the output of each check under a name. This is the name for the check of the orchestrator.
+# The name under which triage.sh saves the output of its orchestrator check.
 def orchestrator_probe: "systemd";
 
-# Leaves the finding unchanged, because systemd has no quorum of its own to lose.
+# Returns a triage finding unchanged. The Swarm version adds advice for a Swarm that has lost quorum, but
+# systemd has no quorum to lose.
 def with_orchestrator_advice($facts; $verdict): .;
 
 # Prints advice for a host whose Control Plane is down.

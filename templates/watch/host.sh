@@ -27,8 +27,8 @@ get_local_endpoint() {
   done
 }
 
-# Exports the digest of the bundle that this script came from, so that Prometheus can compare the servers. An unknown
-# digest causes no warning, because this script may have been copied elsewhere to serve as a Nagios plugin.
+# Adds a metric with the digest of this script's bundle, so that Prometheus can compare the servers' bundles. An unknown
+# digest causes no warning, because this script may have been copied out of the bundle to serve as a Nagios plugin.
 export_bundle_digest() {
   local digest
   digest=$(get_bundle_digest) || digest='unknown'
@@ -193,8 +193,8 @@ check_blocked_promotions() {
   fi
 }
 
-# Warns about an unfinished recovery. Until it is finished, servers may be missing from the cluster. They may also still
-# have old etcd data, and then only the start guard keeps them from starting.
+# Warns about an unfinished recovery, because some servers may not have rejoined the cluster yet. Those servers may
+# still have their old etcd data, and only the start guard keeps them from starting with it.
 check_for_unfinished_recovery() {
   local directory state='none' unfinished=0
   directory=$(get_current_recovery_dir plan-recovery)

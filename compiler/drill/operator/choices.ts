@@ -2,8 +2,8 @@
 // the primary.
 
 /**
- * Returns the instances that could become the primary of a node such as `app:n1`. The first instance has the most
- * commits that the others lack.
+ * Returns the instances that could become the primary of a node such as `app:n1`. They are sorted by how many commits
+ * only that instance has, highest first.
  */
 export function parsePrimaryCandidates(output: string, scope: string) {
   const screens = output.split(`${scope} stays read-only until you choose its primary`).slice(1);

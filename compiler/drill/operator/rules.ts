@@ -12,7 +12,7 @@ import {
 
 interface Destination {
   readonly step: Step;
-  /** The script to run on the next host, with its --target option. Undefined if recover.sh has not named a script. */
+  /** The script that recover.sh has announced for the next host, if any. Includes any --target option. */
   readonly due?: string | undefined;
 }
 

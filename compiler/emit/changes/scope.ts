@@ -33,8 +33,8 @@ const arraysShownAsPlaceholder = new Set(['HOSTS', 'CLIENTS']);
 const reference = /\$([@*])|\$\{(\w+)(?:\[(\w+|\$@)\])?\}/gu;
 
 /**
- * Substitutes the known values into the text of a `# Change:` comment. An empty value means that the change depends on
- * an unused setting, so the result is then undefined.
+ * Substitutes the known values into the text of a `# Change:` comment. Returns undefined if any value is empty. An
+ * empty value means that a setting is unused, so the change that depends on it never happens.
  */
 export function expandVariablesInComment(text: string, scope: Scope): string | undefined {
   let isEmpty = false;

@@ -24,7 +24,7 @@ run_bundle_script() {
   if [[ -n "${given}" ]]; then mapfile -t options <<<"${given}"; fi
   EXIT_HOOKS+=(stop_child_scripts)
   run_child_script "${name%.sh}" "${script}" "${arguments[@]}" "${options[@]}" || status=$?
-  # Status 3 means that a dry run has passed. With any other failure, the child has already printed its own error.
+  # Status 3 is a success: the dry run has passed. On a failure, exit silently, as the child has printed its own error.
   if ((status != 0 && status != 3)); then exit "$((status == 1 ? 70 : status))"; fi
 }
 

@@ -1,6 +1,6 @@
-# Prints the changes that this script may make, with current addresses and values filled in. Pass a step's command to
-# print only that step's changes, or '' to print all changes with their conditions. A dry run needs no conditions,
-# because it shows only the steps that would run.
+# Prints the changes that this script may make, with current addresses and values filled in. Given '', prints every
+# change with the conditions under which it happens. Given a step's command, prints only that step's changes, for a dry
+# run. The conditions are then left out, because a dry run shows only the steps that would run.
 # Each row of CHANGES is FUNCTION|OPTION|CONDITIONS|CHANGE. A row with an OPTION is skipped unless that flag was given.
 show_planned_changes() {
   local step_command="$1"

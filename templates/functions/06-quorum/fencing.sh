@@ -1,6 +1,6 @@
-# No probe can tell a server that is off from one behind a network partition, so the operator has to say which it is.
+# Has the operator confirm that the lost servers are off. To a probe, a network partition looks the same as a power cut.
 
-# Exits unless --fenced names only other servers. Two more kinds of host are accepted:
+# Exits unless --fenced names only other servers. The option may also name:
 # - a voting member listed in the backup, because the inventory may lack that server
 # - a host whose IP address has changed, because its old machine has to be fenced
 require_valid_fenced_option() {

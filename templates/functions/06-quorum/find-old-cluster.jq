@@ -1,6 +1,6 @@
-# Finds the servers that still run the old cluster. Reads a line from describe_server for each server outside
-# the restored cluster, whose voting members are $voters. Prints `HOST serving` if a server has a leader, and
-# `HOST unknown` if it may have one.
+# Finds the servers that still run the old cluster. Prints `HOST serving` if a server's etcd has a leader,
+# and `HOST unknown` if it may have one. $voters lists the voting members of the restored cluster. The input
+# has one line for each other server, from describe_server.
 include "quorum-rule";
 include "split-brain-rule";
 [inputs | split(" ") as [$id, $state, $_, $reported, $has_leader]

@@ -36,7 +36,7 @@ probe_local_control_plane_start() {
   fi
 }
 
-# Prints `starting` if enough of these voting members run to elect a leader, and otherwise `down`.
+# Prints `starting` if a majority of these voting members is running, and so can elect a leader. Otherwise `down`.
 probe_quorum_of_running_voters() {
   local voters="$1"
   local voter running

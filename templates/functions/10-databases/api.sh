@@ -91,9 +91,9 @@ list_stopped_instances() {
 
 # Prints the JSON object in etcd that tracks the removal and re-adding of a database's lost hosts. If etcd has none,
 # prints an object with no hosts. Its fields are:
-#   hosts           for each removed host, its instances, the spec's nodes and services, and the surviving node with the
-#                   most commits. A host with is_postponed has rejoined, but gets the rest of its instances and services
-#                   only in the update that opens the new nodes to clients
+#   hosts           what each removed host had: its instances, and its nodes and services in the spec. Also names the
+#                   surviving node with the most commits. The flag is_postponed marks a host that is partly added back.
+#                   Its remaining replicas and services are added when the new nodes are opened to clients
 #   size            the size in bytes of the largest surviving instance at the time of the removal
 #   copied          the new nodes that these scripts have added, but have not finished setting up and verifying
 #   closed          the nodes that reject clients. A node stays listed until the update that opens it has succeeded
@@ -187,7 +187,7 @@ require_valid_update() {
   if [[ -n "${down}" ]]; then
     removable=$(for host in ${down//,/ }; do print_host_removal_advice "${host}" "${host}" || return; done \
       | paste -sd ,) || return
-    # recover.sh would still wait for a host that --also names, so suggest --replace instead.
+    # Under recover.sh, advise --replace instead of --also. With --also, recover.sh would still wait for the host.
     if is_run_by_recover_sh; then fix="${fix/--also/--replace}"; fi
     die 78 "database ${database} is also on ${down}, which is not healthy, so its update would never finish" \
       "wait for ${down} to start, or run recover.sh there${removable:+. Only if it is permanently lost, ${fix} ${removable}}"

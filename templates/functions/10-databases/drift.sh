@@ -7,7 +7,7 @@ may_have_missed_changes() {
   has_marker_file from-backup || { has_marker_file source && ! is_restored_data_current; }
 }
 
-# Prints a phrase for warnings, such as "after the backup". It says when the changes were made that the restore missed.
+# Prints a phrase for warnings, such as "after the backup": the period whose changes the restored etcd data lacks.
 describe_time_of_missed_changes() {
   if has_marker_file from-backup; then echo 'after the backup'; else echo "while ${RECOVERY_HOST} was cut off"; fi
 }
@@ -52,8 +52,8 @@ data, because adding the instance again rewinds it"
   done <<<"${unknown}"
 }
 
-# Prints the second half of a warning: a database is deployed, but missing from the restored etcd data. The text also
-# says how to make the Control Plane adopt that database.
+# Prints the text that follows "database NAME was" in a warning about a deployed database that the restored etcd data
+# lacks. The text gives the cause, and says how to make the Control Plane adopt the database.
 describe_unknown_database() {
   local database="$1"
   local when stop_advice

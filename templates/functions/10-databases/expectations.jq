@@ -3,16 +3,15 @@
 # backup, and `rebuilt` names a node that is known to have been rebuilt.
 def nodes: .metadata | keys[];
 
-# Discards the saved metadata if it belongs to an earlier database with the same id. That is assumed if every
-# node's Postgres system identifier differs from the one that the last backup saved.
+# Discards the saved metadata if it belongs to an earlier database with the same id. The sign of that is
+# that every node's Postgres system identifier has changed since the last backup.
 def drop_metadata_of_other_database:
   if any(nodes as $node | .metadata[$node].system == .saved_metadata[$node].system; .) then .
   else .saved_metadata = {} end;
 
-# True if $node has been rebuilt. Such a node has only the Control Plane's default replication sets and
-# sequences. A node counts as rebuilt if its system identifier has changed since the last backup. A node that no
-# backup has recorded counts as rebuilt if it was copied from another node. All other nodes are the
-# `original_nodes`.
+# True if $node has been rebuilt. A rebuilt node has only the Control Plane's default replication sets and
+# sequences. If the last backup recorded the node, the test is whether its system identifier has changed
+# since. Otherwise the test is whether the node was copied from another node.
 def is_rebuilt($node): .metadata[$node] as $now | .saved_metadata[$node] as $before
   | $node == .rebuilt or if $before then $before.system != $now.system else $now.source != null end;
 def original_nodes: nodes as $node | select(is_rebuilt($node) | not) | $node;
@@ -26,8 +25,8 @@ def saved_value($node; part):
     | $before == null or $before == (.metadata[$other] | part); .))
   | .saved_metadata[$node] | part | values;
 
-# Returns the nodes that were not rebuilt, starting with the source node of the rebuilt $node. If no backup has
-# saved metadata for $node, these nodes show what its metadata should be.
+# Returns the nodes to use as a model for the rebuilt $node, when no backup has saved its metadata. These
+# are the nodes that were not rebuilt. The node from which $node was copied comes first.
 def model_nodes($node): .metadata[$node].source as $source | [original_nodes] | sort_by(. != $source)[];
 
 # True if a sequence is behind its earlier state $before. This also works for a sequence that counts down.

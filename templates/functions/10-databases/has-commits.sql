@@ -1,7 +1,8 @@
--- Returns whether this instance has all of the given commits, {XID: TIME}, from another instance of the same
--- node. Commits are matched by their timestamps. WAL replay loses the timestamp of some of Spock's own commits.
--- Those match if their transaction id is committed. pg_xact_status needs a 64-bit transaction id, so each given
--- 32-bit id is extended by counting back from this instance's next id.
+-- Returns whether this instance has all of the given commits, {XID: TIME}. They come from another instance
+-- of the same node. A commit normally matches by its timestamp. But WAL replay loses the timestamps of some
+-- of Spock's own commits, so a commit without one matches if pg_xact_status reports it as committed. That
+-- function needs a 64-bit id, which is computed from the 32-bit XID and this instance's next transaction
+-- id.
 SELECT to_jsonb(bool_and(CASE
     WHEN time IS NOT NULL THEN time::text = value
     WHEN age BETWEEN 1 AND least(2147483647, next - 3) THEN

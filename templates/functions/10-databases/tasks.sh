@@ -40,8 +40,8 @@ wait_for_task() {
   debug "The Control Plane ran ${description} ${period}"
 }
 
-# Polls a Control Plane task until it finishes. If the task stalls, fails and describes its state in LAST_STATE. Also
-# fails after a day: a new node that never catches up with a busy source node would seem to make progress forever.
+# Polls a Control Plane task until it finishes. Fails if the task stalls, and describes the task's state in LAST_STATE.
+# Also gives up after a day, because a new node can make progress forever without catching up with a busy source node.
 follow_task() {
   local description="$1" path="$2" database="$3" watcher="$4"
   local started elapsed status sample progress='' progressed=0 next_report=5 limit=$((DEADLINE_TASK * WAIT_FACTOR))
@@ -159,8 +159,8 @@ describe_restore_progress() {
   if [[ -n "${size}" ]]; then echo "${size%%MB*} MB restored"; fi
 }
 
-# Flushes the configuration files of a database's instances to disk as soon as a new node's Postgres answers. Copying
-# the node can take hours, and a power cut must not be able to empty those files in the meantime.
+# Flushes the configuration files of a database's instances to disk, as soon as a new node's Postgres answers. Otherwise
+# a power cut could leave those files empty while the node is being copied, which can take hours.
 flush_new_node_files() {
   local database="$1"
   local nodes
@@ -170,8 +170,8 @@ flush_new_node_files() {
   FLUSHED_NODES="${database} ${nodes}"
 }
 
-# While it copies a node, the Control Plane twice waits for a commit on each other node. If the task is at such a step,
-# this function commits an empty transaction on each node, so that an idle database does not stall the task.
+# Commits an empty transaction on each node if a task that copies a node is waiting for a commit. The Control Plane
+# waits for a commit on every other node at two steps of a copy. On an idle database, the task would stall there.
 unblock_copy_with_empty_commits() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"

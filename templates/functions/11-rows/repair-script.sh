@@ -19,8 +19,8 @@ get_nodes_in_option() {
     <<<"${OPTIONS["${flag}"]}"
 }
 
-# Prints the node that --source-of-truth names for a database, or nothing. Exits unless that node is a survivor, listed
-# in the argument `nodes`. Otherwise the comparison would treat a mistyped name as a node without any rows.
+# Prints the node that --source-of-truth names for a database, or nothing. Exits if that node is missing from `nodes`,
+# the list of surviving nodes. Without this check, the comparison would treat a mistyped name as a node with no rows.
 get_source_of_truth() {
   local database="$1" nodes="$2"
   local source choices

@@ -1,7 +1,9 @@
--- Runs on a provider, and advances a subscriber's slot past the last commit that the subscriber has applied.
--- The parameters `position` and `time` are that commit's LSN and timestamp. The slot never moves past that
--- timestamp, because the LSN may belong to an earlier node with this provider's name. An empty transaction is
--- committed first, because Spock can convert a time to an LSN only if the WAL has a later commit.
+-- Runs on a provider, and advances a subscriber's slot past the last commit that the subscriber has
+-- applied. The parameters `position` and `time` are that commit's LSN and timestamp. The slot stops at
+-- whichever comes first. The LSN alone is unsafe, because it may come from an earlier node with this
+-- provider's name.
+-- An empty transaction is committed first, because Spock can convert a time to an LSN only if the WAL has a
+-- later commit.
 -- Writes: an empty transaction, and pg_replication_slot_advance
 BEGIN;
 SELECT pg_current_xact_id();

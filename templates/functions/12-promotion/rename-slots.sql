@@ -1,6 +1,7 @@
--- Renames each subscriber's slot to plan_recovery_NODE, so that the slot retains its WAL but the subscriber cannot
--- connect. A slot is renamed by copying it and dropping the original. No copy is made in three cases: the slot is
--- invalid, it points beyond the end of this instance's WAL, or the instance is still replaying WAL.
+-- Renames each subscriber's slot to plan_recovery_NODE. The slot keeps its WAL, but the subscriber cannot
+-- connect. Renaming means copying the slot and dropping the original. A slot is only dropped, without a
+-- copy, if it is invalid, if it points beyond this instance's WAL, or if this instance is still replaying
+-- WAL.
 -- Writes: pg_terminate_backend, pg_copy_logical_replication_slot and pg_drop_replication_slot
 DO $$ DECLARE slot record;
 BEGIN

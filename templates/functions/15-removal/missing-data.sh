@@ -19,9 +19,8 @@ require_all_instances_lost() {
   fi
 }
 
-# Exits unless this host's data of the given databases is known to be lost for good: either --data-lost names them, or
-# this host is a new machine. Once the recovery has finished, the host no longer counts as new, since it has data to
-# lose.
+# Exits unless the missing data of these databases is known to be lost for good. The operator confirms that with
+# --data-lost. A new machine needs no confirmation during its recovery. Afterwards it does, because it has data to lose.
 require_data_lost_for_good() {
   local database unconfirmed=''
   if has_marker_file new-machine && ! is_recovery_in_state finished; then return 0; fi

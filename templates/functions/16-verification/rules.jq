@@ -1,12 +1,14 @@
-# The rules that decide each database's status in the final table. The arguments of a rule are its name, the
-# status that it gives, its condition, the cause, and the remedy. Within first(...), only the first rule that
+# The rules that decide each database's status in the final table. A rule has five arguments: its name, the
+# resulting status, its condition, the cause, and the remedy. Within first(...), only the first rule that
 # applies is reported.
 # A rule can add these fields to its finding:
-#   is_final   waiting cannot fix the fault, and might hide it, so the finding is reported at once
-#   settles    the finding may clear by itself, so the script waits and checks again. This is the default for
-#              faults of instances and replication, unless they have is_final
-#   note       rows may be missing even after the remedy, so this warning is saved, and all tables are compared
-#   about      the objects that the finding concerns, such as a slot. An acceptance covers only these objects
+#   is_final   report the finding at once, because waiting cannot fix the fault, and might hide it
+#   settles    wait and check again, because the fault may clear by itself. This is the default for faults
+#              of instances and replication that lack is_final
+#   note       a warning that rows may be missing even after the remedy. Once saved, it makes verification
+#              compare all tables
+#   about      the affected objects, such as a slot. An operator who accepts the finding accepts it only for
+#              these objects
 #   action     what the script does about the finding with --apply
 include "etcd-servers";
 include "failovers";
@@ -17,6 +19,7 @@ def rule($rule; $status; condition; cause; remedy):
   select(condition) | {$rule, $status, text: ([cause, remedy] | join(": "))};
 # Tells the operator to run SQL on a node.
 def run_on($node; $sql): "run on \($node): \($sql)";
+# Wraps a value in single quotes, for SQL.
 def quoted: "\u0027\(.)\u0027";
 # Returns the SQL that changes a Postgres setting and reloads the configuration.
 def set($name; $value): "ALTER SYSTEM SET \($name) = \($value | quoted); SELECT pg_reload_conf();";
@@ -35,9 +38,9 @@ def not_inspected_rules:
     "this script could not inspect the database"; "plan-recovery/log has the details. Run this script again"),
   rule("not-in-backup"; "broken"; .blocker == "not in backup"; .advice; empty);
 
-# Checks the states that the API reports for a database and its services. The state "degraded" is ignored if an
-# instance does not answer, which other rules report. Since Control Plane 0.11, even a deliberately stopped instance
-# causes that state.
+# Checks the states that the API reports for a database and its services. Ignores "degraded" while an
+# instance does not answer, because other rules cover that instance. It may be stopped on purpose, which
+# also makes the database "degraded" since Control Plane 0.11.
 def database_rules:
   first(
     rule("database-had-failed"; "excused"; had_failed; "the database had failed before the recovery"; empty),
@@ -159,8 +162,8 @@ def subscription_rules($db; $provider):
     rule("behind"; "broken"; $is_behind;
       "\($it) is down or behind"; "a test message has not arrived. Check the Postgres logs of \($to) and \($from)"));
 
-# Checks replication from a provider that does not answer queries. Such a provider cannot send a test message, so
-# this relies on its subscribers to report that their subscriptions are down.
+# Checks replication from a provider that does not answer queries. The usual test needs the provider to send
+# a message. So this rule instead checks whether a subscriber reports its subscription as down.
 def unreachable_provider_rules($db; $primaries): .node as $to
   | .progress // {} | to_entries[] | .key as $from
   | select($db.nodes[$from] and (IN($from; $primaries[].node) | not))
@@ -168,9 +171,10 @@ def unreachable_provider_rules($db; $primaries): .node as $to
   | rule("provider-unreachable"; "broken"; .value.is_down;
     "\($to) reports that replication from \($from) is down"; "check that \($from) runs, and that \($to) can reach it");
 
-# Reports a replication set, table, subscription, sequence, view or extension that is missing or wrong on a node.
-# The script waits and checks again, because a replicated DDL statement may still be on its way. On a rebuilt node,
-# only a missing table can still arrive, so other differences are reported at once.
+# Reports an object that is missing or wrong on a node: a replication set, table, subscription, sequence,
+# view or extension. Verification first waits and checks again, because a DDL statement may still be
+# replicating. A difference caused by a rebuild cannot clear that way, so it is reported at once. The
+# exception is a missing table, which can still arrive.
 def drift_rules: rule("gap"; "broken"; true; .text; select(.sql) | run_on(.node; .sql))
   + {note: .repair, is_final: (.is_of_rebuilt and .kind != "missing table")};
 
@@ -227,9 +231,9 @@ def slot_snapshot_rules($db): rule("replica-without-snapshots"; "at risk";
   "a failover to \(.id) may skip the last commits of its primary, because spock.failover_slots_database is not set";
   "set it to \($db.name) in the postgresql_conf of the spec, and restart the instance") + {about: [.id]};
 
-# Reports work that these scripts have begun and not finished, such as a new node that is still closed to clients.
-# A node is also closed if somebody resubmits an old spec that still has the scripts' pg_hba rule. recover.sh
-# would not find that node by itself, so the suggested command then includes --database.
+# Reports these scripts' unfinished work, such as a new node that is still closed to clients.
+# A user can also close a node by accident, by resubmitting an old spec with the pg_hba rule that rejects
+# clients. The advice then includes --database, because recover.sh would not find that node by itself.
 def unfinished_work_rules: . as $db
   | (.nodes[] | rule("closed"; "broken"; .is_closed; "\(.name) is closed to clients, because its rebuild is unfinished";
       "run bash recover.sh" + if $db.is_being_rebuilt then "" else " --database \($db.id)" end),
@@ -253,8 +257,8 @@ def saved_warning_rules($notes): ($notes[] | rule("repair-note"; "repair"; . != 
   rule("repair-note"; "repair"; $notes != []; "when you have dealt with the warnings above (see Repairing a node in databases.md), "
     + "delete \(.run.data_dir)/plan-recovery/repairs/\(.id)"; empty);
 
-# Reports differences between the nodes' schemas. A migration may still be replicating, so each difference is
-# checked a second time first.
+# Reports differences between the nodes' schemas. Verification looks twice before it reports a difference,
+# because a migration may still be replicating.
 def schema_rules($primaries):
   ([.schema_differences[]?] - .accepted_differences) as $new | .run.approved as $approved
   | if all($primaries[]; .has_schema) | not then
@@ -272,6 +276,7 @@ def schema_rules($primaries):
 def are_rows_compared: .comparison.mode == "apply"
   and (.comparison.status == 0 or (.comparison.status == 78 and .verdict.run != .earlier_run));
 
+# Returns each reason to compare the database's rows, as text for the operator.
 def list_reasons_to_compare($primaries; $notes): .id as $id
   | [({verdict, losses, notes: ($notes | join("\n")), nodes: [$primaries[] | {node} + .irregularities]} | reasons),
     (list_unchecked_failovers($primaries) | unique_by(.node)[]

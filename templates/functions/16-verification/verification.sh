@@ -35,8 +35,8 @@ assess_databases() {
   done
 }
 
-# Checks each database repeatedly, because its instances may still be starting or catching up. Prints a database's
-# report once waiting can no longer change it, or at the time limit. The argument `purpose` is `verdict` for the final
+# Checks each database until its result is stable, or until the time limit, and then prints its report. One check is not
+# enough, because instances may still be starting or catching up. The argument `purpose` is `verdict` for the final
 # verification, or `opening` for the check before a new node is opened to clients.
 check_databases_until_stable() {
   local pending="$1" purpose="$2" limit="$3"
@@ -193,8 +193,8 @@ request_comparison_after_failover() {
   OPTIONS[--compare]+="${OPTIONS[--compare]:+,}${database}"
 }
 
-# Once all tables have been compared, records Patroni's failovers as checked. The same failover then does not trigger
-# another comparison. Any difference that was found stays in the comparison's saved result.
+# Records Patroni's failovers as checked, so that the same failover never triggers a second comparison. Applies only to
+# databases whose tables have all been compared. Any differing rows stay listed in the comparison's saved result.
 record_compared_failovers() {
   local keys key
   keys=$(jq -r 'select(.comparison and all(.findings[]; .status != "unknown")).failovers[]' <<<"${REPORTS}")

@@ -30,9 +30,9 @@ def half_added_hosts:
   if .update | .kind == "withdrawal" or (.kind == "addition" and .outcome == "failed")
   then recorded_hosts(.is_being_added) else [] end;
 
-# Returns the hosts that must rejoin before any lost node can be added back. The list is empty unless the
-# database's name has characters that are invalid in a slot name. With such a name, older Control Planes can add
-# nodes only to a single-node database. So all lost nodes must be added in one update.
+# Returns the hosts that must rejoin before any lost node can be added back. Usually there are none. The
+# exception is a database whose name is not valid in a slot name. Older Control Planes can add nodes to such
+# a database only while it has a single node. So all lost nodes must be added together, in one update.
 def awaited_hosts:
   .request.spec as $spec | half_added_hosts as $half_added
   | def has_lost_node($host): any(.nodes[]?; IN(.host_ids[]; $host) and (IN(.name; $spec.nodes[].name) | not));
@@ -43,12 +43,15 @@ def awaited_hosts:
 # The removed hosts that can be added back to the database now.
 def hosts_to_add: if awaited_hosts == [] then returned_hosts else [] end;
 
-# The changes of host addresses that the database has not been updated for yet.
+# The hosts' address changes that are not in the database's configuration yet.
 def new_address_changes: .moves - (.record.moved // []);
+# Whether any of those address changes affects a host with an instance of this database.
 def has_moved_instances:
   (new_address_changes | map(split(" ")[0])) as $moved | any(.request.spec.nodes[].host_ids[]; IN($moved[]));
-# Whether the database update must be sent with force_update: see mark_patroni_configs_outdated.
+# Whether the update needs force_update to rewrite Patroni's configuration. The safer way, in
+# mark_patroni_configs_outdated, fails if an instance has a new address or a task is running.
 def needs_forced_update: has_moved_instances or .state == "modifying";
+# Whether Patroni's configuration lacks an etcd member, or has a host's old address.
 def has_outdated_etcd_members:
   .is_patroni_outdated or (.record.voters and .voters - .record.voters != []) or new_address_changes != [];
 # Whether the database needs an update, either to get hosts back or to learn the current etcd members.
@@ -57,8 +60,8 @@ def needs_addition: hosts_to_add != [] or has_outdated_etcd_members;
 # Whether a node is still closed to clients, or a host is still waiting for its replicas or services.
 def needs_opening: closed_nodes + postponed_hosts != [];
 
-# Whether the new, closed nodes still have to be verified. This is false once the update that opens them to clients
-# has been sent. The nodes have passed by then, and the database would not look healthy during that update.
+# Whether the new, closed nodes still have to be verified. False once the update that opens them has been
+# sent. The nodes have passed verification by then, and would look unhealthy if checked during that update.
 def needs_verification: closed_nodes != [] and .record.update.kind != "opening";
 
 # Whether the API request $request would add a replica to a new node that has no backup yet. Control Plane 0.10

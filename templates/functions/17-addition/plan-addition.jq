@@ -1,6 +1,7 @@
-# Plans how a database gets its replaced hosts back. Reads the database's current state, and prints the `actions` that
-# are left. The table at the end of this file lists the possible actions in order, each with its condition. Each
-# condition is tested as if the actions above it had been applied. A run never goes back to an earlier row.
+# Plans how a database gets its replaced hosts back. Reads the database's current state, and prints the
+# remaining `actions`. The table at the end of this file lists the possible actions in order, with
+# conditions. Each condition is tested as if the actions above it had been applied. When a script plans
+# again after an action, it skips the rows up to that action.
 include "addition-facts";
 include "addition-actions";
 
@@ -17,7 +18,7 @@ def transition($stage; condition; action):
 
 # Plan no action at all in two cases:
 # - A node would be dropped, but could not be added again in the same run.
-# - A failed attempt has left instances to delete, but the next attempt must still wait for hosts to join.
+# - A failed attempt has left instances to delete, but the retry cannot start until more hosts have joined.
 (if .removal then after(removal) else . end) as $remaining
 | ($remaining | awaited_hosts) as $awaited_hosts
 | (.removal != null and ($remaining | hosts_to_add == [])) as $cannot_add_again

@@ -1,10 +1,9 @@
 # Plans how each database gets its replaced hosts back, and checks those plans before anything changes.
 
-# Exits unless the instances whose data is missing here can be removed, and an option names any database that would be
-# deleted.
-# If this host has a new disk, the Control Plane still lists the instances of the old disk. It rebuilds them only after
-# they have been removed from their databases. Sets REMOVALS to those databases, and DELETIONS to the databases that
-# have no node on any other host.
+# Exits unless this host's lost instances can be removed, and the operator has agreed to any deletion of a database.
+# After this host gets a new disk, the Control Plane still lists the instances of the old disk. It rebuilds them only
+# after they have been removed from their databases. This function plans those removals. It sets REMOVALS to the
+# databases to update, and DELETIONS to the databases that have no node on any other host.
 plan_lost_instance_removals() {
   local database directory lost rebuilt
   local -a without_data=()
@@ -200,8 +199,8 @@ require_source_node() {
 }
 
 # Exits unless new nodes can be closed to clients, or writes are paused.
-# A new node accepts writes before the other nodes subscribe to it, and those rows never replicate. The argument
-# `restored` lists the databases that get new nodes after being restored from a backup.
+# Otherwise clients could write to a new node before the other nodes subscribe to it. Those rows would never replicate.
+# The argument `restored` lists the databases that get new nodes after being restored from a backup.
 require_no_writes_to_new_nodes() {
   local restored="$1"
   local database copied=''
@@ -232,9 +231,9 @@ can_close_nodes_to_clients() {
   [[ "${answer}" == 'true' ]]
 }
 
-# Warns about new nodes that have to keep their usual port while they are closed to clients (see closing.jq). Only a
-# pg_hba.conf rule then keeps clients out. That rule does not stop clients on the node's own host. It also makes libpq
-# fail instead of trying its next host.
+# Warns about closed nodes that clients can still connect to. A closed node normally moves to a random port, but some
+# cannot (see closing.jq). Only a pg_hba.conf rule then keeps clients out, which has two drawbacks. Clients on the
+# node's own host still get in. And a rejected libpq client fails, instead of trying its next host.
 warn_of_reachable_closed_nodes() {
   local database="$1"
   local nodes

@@ -1,9 +1,9 @@
-# A new node stays closed to clients until it has been completed and verified. If that keeps failing, the operator can
-# open the node as it is, but only with --open-node. The skipped checks still have to be done later. So the node is not
-# recorded as complete, and the next verification compares all of its rows.
+# Implements --open-node, which opens a new node to clients without its final set-up and checks. Operators use it when
+# those steps keep failing. The skipped checks are still due, so the node is not recorded as complete, and the next
+# verification compares all of its rows.
 
-# Succeeds if --open-node names each of these nodes. A database's new nodes are opened in one update, so if the option
-# omits any of them, all of them are checked. is_unchecked in addition-facts.jq applies the same test.
+# Succeeds if --open-node names all of these nodes. Naming only some has no effect, because a database's new nodes are
+# opened together, in one update. is_unchecked in addition-facts.jq applies the same test.
 should_open_unchecked() {
   local database="$1" nodes="$2"
   local named node

@@ -1,8 +1,8 @@
--- Works around two failures of the Control Plane. After a restore, it reads the replication sets, recreates Spock, and
--- adds each table to its sets again. It fails on a partition, which has already been added with its parent table. It
--- also fails on a row filter, which it reads as a parse tree instead of as SQL.
--- So this script edits Spock's catalog just beforehand: it removes the partitions, and converts the row filters to
--- text. The parent tables stay, because Spock copies partitions through their parent.
+-- Edits Spock's catalog after a restore, so that the Control Plane can rebuild the replication sets. The
+-- Control Plane reads the sets, recreates Spock, and adds each table again. That would fail in two cases:
+-- - A partition has already been added with its parent table. So partitions are removed from the sets here.
+--   The parent tables stay, because Spock copies partitions through their parent.
+-- - The Control Plane reads a row filter as a parse tree, not as SQL. So filters are turned into text here.
 -- Writes: Spock's catalog of replication sets
 DO $$ BEGIN
   SET LOCAL search_path = spock;

@@ -1,6 +1,7 @@
--- Runs SQL in another database, for a post_init script. Such a script is connected to the database `postgres`, so it
--- has to start psql. The settings plan_recovery.statements and plan_recovery.database have the SQL and the target. psql
--- first tries TCP, with trust or certificate authentication, and then peer authentication on the Unix socket.
+-- Lets a post_init script run SQL in another database, by starting psql. The script itself is connected to
+-- the database `postgres`. The SQL comes from the setting plan_recovery.statements, and the database name
+-- from plan_recovery.database. psql first tries TCP, with trust or certificate authentication. It then
+-- tries the Unix socket, with peer authentication.
 -- Writes: whatever those statements do
 DO $$ DECLARE db text := current_setting('plan_recovery.database');
   certs text := regexp_replace(current_setting('ssl_ca_file'), '[^/]*$', '');

@@ -1,6 +1,6 @@
 # Turns each effect of a restore plan into a sentence for the operator. No code depends on the wording.
 def names: join(", ");
-def age: if . == null or . < 0 then "unknown" else "\(. / 3600 | floor) h \(. / 60 % 60) min" end;
+def format_age: if . == null or . < 0 then "unknown" else "\(. / 3600 | floor) h \(. / 60 % 60) min" end;
 # Describes where a database node gets its new primary, and whose commits that primary may lack.
 def describe_promotion($condition):
   "gets a primary on \(.hosts | join(" or "))\($condition)"
@@ -14,7 +14,7 @@ def describe_effect:
   elif .kind == "from-backup" then "is restored from \(.file), at revision \(.revision). Later changes are lost"
   elif .kind == "from-freshest" then "is restored from \(.file), at revision \(.revision), unless this host's own data proves to be as new"
   elif .kind == "has-newer-data" then "has NEWER data of its own, at revision \(.revision), which is set aside"
-  elif .kind == "data-age" then "age of that data: \(.seconds | age)"
+  elif .kind == "data-age" then "age of that data: \(.seconds | format_age)"
   elif .kind == "rejoins-later" then "is up. Its API stays down until it rejoins, which is a later step"
   elif .kind == "server-is-lost" then "must stay off. Any change that only its etcd has is lost. Removing it is a later decision"
   elif .kind == "stays-off" then "must stay off for now. Any change that only its etcd has is lost"

@@ -15,9 +15,9 @@ set_service_address() {
   run docker_retry service update --detach "${changes[@]}" "${service}"
 }
 
-# Succeeds if this host has a new IP address, but its Swarm node still advertises an address that the machine has lost.
-# A Swarm node keeps its first address, even after --force-new-cluster. Fails if the machine still has the advertised
-# address, for example because the Swarm runs on a separate network.
+# Succeeds if this host has a new IP address, but its Swarm node still advertises the old one. A Swarm node keeps its
+# first address, even after --force-new-cluster. An advertised address is not stale while the machine still has it, as
+# when the Swarm runs on a separate network.
 has_stale_swarm_address() {
   local address docker_root
   has_own_address_changed || return 1
@@ -46,10 +46,10 @@ restart_running_instance() {
   for id in ${containers}; do run docker_once stop "${id}" || true; done # the container may have just exited
 }
 
-# Copies a patroni.yaml from standard input to standard output. Unlike on systemd, pg_hba needs no edit when a host's IP
-# address changes. On Swarm, instances connect over their database's own network, whose addresses stay the same.
+# Passes a patroni.yaml through unchanged. Only systemd needs a pg_hba edit when a host's IP address changes. On Swarm,
+# instances connect over their database's own network, whose addresses stay the same.
 allow_new_addresses_in_pg_hba() { cat; }
 
 # Does nothing on Swarm, where a Postgres certificate stays valid when the host's IP address changes. The certificate
-# has only the instance's name on the database's network.
+# contains no IP address, only the instance's name on the database's network.
 renew_instance_certificate() { :; }

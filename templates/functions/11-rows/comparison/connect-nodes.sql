@@ -109,8 +109,8 @@ SELECT pg_temp.execute(node, prelude) FROM nodes, request;
 
 -- Lists the replicated tables of all nodes.
 --   is_alike    the table has the same definition on all nodes
---   is_strict   a row must exist on all nodes or on none. False if deletes do not replicate, or if the table has a
---               row filter. A filter sees only the key of a deleted row, and so may block the delete
+--   is_strict   a row must exist on all nodes or on none. False if a delete may fail to replicate: either
+--               deletes are not replicated, or a row filter may block one, as it sees only the row's key
 --   largest     the node with the most rows. Its keys divide the table into ranges for the comparison
 CREATE TEMP TABLE tables AS
 SELECT name COLLATE "C", count(*) = (SELECT count(*) FROM nodes) AND min(shape) = max(shape) AS is_alike,
@@ -127,8 +127,8 @@ FROM nodes, pg_temp.query(node, $sql$
 GROUP BY 1;
 CREATE UNIQUE INDEX ON tables (name);
 
--- Lists the tables that cannot be compared, because their rows differ between nodes by design. Only some nodes
--- subscribe to such a table's replication set, and no other set delivers the same changes to all nodes.
+-- Lists the tables whose rows differ between nodes by design, and so cannot be compared. Such a table is in
+-- a replication set that only some nodes subscribe to. No other set delivers the same changes to all nodes.
 CREATE TEMP TABLE split_tables AS
 WITH subscriptions AS (
     SELECT sets FROM nodes, pg_temp.query(node, 'SELECT sub_replication_sets FROM spock.subscription') AS (sets text[])),

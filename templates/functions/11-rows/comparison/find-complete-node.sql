@@ -1,13 +1,14 @@
--- Chooses the node from which a repair takes its rows. This "complete" node is not known to have missed or discarded
--- any commit. The same node is used for all rows, because looking at a row cannot show whether it reflects all earlier
--- writes. Spock can skip a change without a trace. So even the complete node's rows are only a proposal, which the
--- operator has to approve.
+-- Chooses the node from which a repair takes its rows. This "complete" node has every commit, as far as is
+-- known. All rows come from that one node, because a row does not show whether it reflects all earlier
+-- writes. The chosen rows are only a proposal, which the operator has to approve, because Spock can skip a
+-- change without a trace.
 --
 -- Defines `complete_node`, which is empty if there is no such node.
 -- Writes: temporary tables
 
--- Each row is a reason why a node's data may be wrong, such as missed commits. `name` is the affected table, if
--- known. `is_new` is false if the reason comes from an earlier comparison, after which rows still differed.
+-- Each row is a reason why a node's data may be wrong, such as missed commits. `name` is the affected
+-- table, if known. `is_new` is false for a reason carried over from an earlier comparison that left rows
+-- differing.
 CREATE TEMP TABLE missed_commits (node text, name text COLLATE "C", cause text, is_new boolean DEFAULT true);
 
 CREATE TEMP VIEW complete_node AS

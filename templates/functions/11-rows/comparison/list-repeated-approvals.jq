@@ -1,5 +1,6 @@
-# Prints the operator's --approve IDs that are no longer valid because an earlier run has applied them. Reads the input
-# of a row comparison and its repair plan. Prints nothing if the plan needs no further decision.
+# Prints the --approve IDs that an earlier run has already used, and that are therefore invalid now. Reads
+# two JSON documents: the request for a row comparison, then the resulting repair plan. Prints nothing if
+# the plan needs no further decision.
 include "plan-words";
 
 input as {$approved, $used} | input | select(needs_approval or open_questions != [])
