@@ -210,8 +210,8 @@ require_host_address() {
   require_hairpin_nat
 }
 
-# Exits if /etc/machine-id differs from the inventory's ID for this host. There are two exceptions, both for replacement
-# machines. A machine without credentials is not checked, and the ID saved by record_machine_id is accepted too.
+# Exits if /etc/machine-id differs from the inventory's ID for this host. A replacement machine passes in two cases: it
+# has no etcd credentials yet, or record_machine_id has saved its ID.
 require_machine_id() {
   local actual='missing' recorded='none'
   if [[ -z "${MACHINE_ID}" ]] || ! has_generated_config .; then return; fi
@@ -294,8 +294,8 @@ get_service_state() {
   if [[ -n "${containers}" ]]; then echo running; else echo stopped; fi
 }
 
-# Prints the command that stops this host's Control Plane. Without a Swarm leader the service cannot be scaled, but
-# killing the container is then enough, because nothing restarts it.
+# Prints the command that stops this host's Control Plane. It normally scales the service to 0, which needs a Swarm
+# leader. Without a leader it kills the container instead, because a leaderless Swarm restarts nothing.
 get_stop_command() {
   local leader containers
   leader=$(probe_swarm_leader)
@@ -377,7 +377,7 @@ require_ports_match_inventory() {
   done
 }
 
-# Prints where a container's configuration file is on this host, or nothing.
+# Prints the path on this host of a Control Plane container's configuration file, or nothing if there is none.
 get_config_path() {
   local container="$1"
   local path mounts
@@ -456,8 +456,8 @@ print_nat_advice() {
 }
 
 # Exits unless this machine can connect to its own translated address (hairpin NAT). The scripts reach this host's API
-# and etcd at that address, but not every router supports such connections. A refused connection passes if the API's
-# port is closed on loopback too, because the Control Plane is then simply stopped.
+# and etcd at that address, but not every router supports such connections. If the connection is refused, tries the
+# API's port on loopback. If that port is closed too, the check passes, because the Control Plane is simply stopped.
 require_hairpin_nat() {
   local port
   port=$(probe_port "${API_URL}")
@@ -471,9 +471,9 @@ require_hairpin_nat() {
 
 # == swarm/power-cut.sh
 
-# Exits unless Docker's data directory is writable, and the clock is within the validity of the Swarm certificate. With
-# the argument `force-new-cluster`, an expired certificate may pass, because forcing a new Swarm cluster renews it. The
-# path is read from daemon.json, because "docker info" needs a running Docker, and takes 20 s without a leader.
+# Exits unless Docker's data directory is writable, and the Swarm certificate is valid according to the clock.
+# With the argument `force-new-cluster`, accepts an expired certificate if forcing a new Swarm cluster can renew it.
+# The directory's path comes from daemon.json: "docker info" needs a running Docker, and takes 20 s without a leader.
 require_usable_machine() {
   local purpose="${1:-}"
   local docker_root='' certificate
@@ -701,7 +701,7 @@ probe_docker_command_effect() {
   esac
 } 2>/dev/null
 
-# Prints the second argument if a Swarm service exists, and the third if it does not. Fails if Docker cannot tell.
+# Checks whether a Swarm service exists, and prints the word `if_present` or `if_absent`. Fails if Docker cannot tell.
 probe_service_existence() {
   local service="$1" if_present="$2" if_absent="$3"
   local error
@@ -740,16 +740,16 @@ exit_already_done() {
 }
 
 # Succeeds if this bundle may continue the recovery with the given ID. The recovery must have begun on RECOVERY_HOST,
-# with this bundle or with a bundle that differs only in its timeouts. Changing a timeout changes a bundle's ID (PLAN),
-# but not its digest PLAN_FAMILY. So each new recovery ID includes that digest.
+# with this bundle or with one that differs only in its timeouts. Such bundles have different IDs (PLAN), so they are
+# recognized by PLAN_FAMILY: a digest that ignores timeouts, and is part of every new recovery ID.
 is_recovery_of_this_bundle() {
   local recovery_id="$1"
   [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ ]] \
     || [[ "${recovery_id}" =~ ^"${CLUSTER}-${RECOVERY_HOST}"-[0-9a-f]+-[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
 }
 
-# Sets PLAN, the bundle's ID, to the ID of the bundle that began the current recovery. Recovery directories are named
-# after PLAN. So a bundle that was recompiled with other timeouts needs the earlier ID to continue that recovery.
+# Lets a bundle that was recompiled with other timeouts continue the current recovery. Sets PLAN, this bundle's ID, to
+# the ID of the bundle that began the recovery, because the recovery's directory is named after that ID.
 use_bundle_id_of_current_recovery() {
   local directory
   directory=$(get_current_recovery_dir plan-recovery)
@@ -774,8 +774,8 @@ select_latest_recovery_dir() {
 # Sets RUN_DIR to the directory for a new recovery, by adding 1 to the number at the end of its name.
 select_next_recovery_dir() { RUN_DIR="plan-recovery/${PLAN}-$((${RUN_DIR##*-} + 1))"; }
 
-# Exits unless any rollback on this host has finished, and no cluster from an unfinished recovery is running. Sets
-# RUN_DIR for phase 1, which continues the latest recovery. If that recovery has reached phase 4, a new one begins.
+# Exits unless any rollback on this host has finished, and any cluster that an unfinished recovery has restored is down.
+# Sets RUN_DIR for phase 1: to the latest recovery, or to a new one if the latest has already reached phase 4.
 select_recovery_dir_for_phase_1() {
   local state
   select_latest_recovery_dir
@@ -791,8 +791,8 @@ select_recovery_dir_for_phase_1() {
   if ((${OPTIONS[--incident]:-0} > ${RUN_DIR##*-})); then RUN_DIR="plan-recovery/${PLAN}-${OPTIONS[--incident]}"; fi
 }
 
-# Exits if another server is serving the cluster that this recovery has restored. That cluster then has quorum without
-# this host, so no new recovery is needed. The operator only has to wait for this host to start.
+# Exits if the cluster that this recovery has restored is running on another server. The cluster then has quorum, so a
+# new recovery is unnecessary: the operator only has to wait for this host's Control Plane to start.
 require_restored_cluster_down() {
   local host
   host=$(find_server_in_restored_cluster "${RUN_DIR##*/}")
@@ -812,8 +812,8 @@ find_server_in_restored_cluster() {
   for host in ${serving}; do
     if ! published=$(ETCDCTL_ENDPOINTS="${CLIENT_URL_OF["${host}"]}" \
       retry_once get_recovery_id_from_etcd 2>"${SCRATCH}/error"); then
-      # Skip a server that rejects this host's credentials: it belongs to a different cluster, because the restored
-      # cluster accepts them. Also skip the server if this host has no credentials with which to ask.
+      # The restored cluster accepts this host's credentials, so a server that rejects them is in another cluster. Skip
+      # such a server. Skip it too if this host's credential files are missing.
       if has_match -iE "${other_cluster}" "${SCRATCH}/error"; then continue; fi
       die 75 "could not read whether etcd on ${host} belongs to the restored cluster: $(<"${SCRATCH}/error")" \
         'run this script again in a minute'
@@ -867,8 +867,8 @@ is_unfinished_recovery_dir() {
   if [[ ! -e "${directory}/before/etcd" ]]; then return 1; fi
   state=$(get_recovery_state "${directory}") || abort
   if [[ "${state}" == 'cleared' ]]; then
-    # Earlier releases did not record that a host had rejoined, so its data is inspected instead. The host has not
-    # rejoined if it has no etcd WAL, or is still configured as a client.
+    # Check the host's data to see whether it has rejoined, because earlier releases left no marker file for that. The
+    # recovery is unfinished if the host has no etcd WAL, or is still configured as a client.
     [[ ! -d etcd/member/wal ]] || {
       [[ -s generated.config.json ]] && is_true -Rs '[fromjson? | .etcd_mode?] == ["client"]' generated.config.json
     }
@@ -881,9 +881,9 @@ is_unfinished_recovery_dir() {
 get_recovery_id_from_etcd() { etcdctl_timed get --print-value-only plan-recovery; }
 
 # == progress.sh
-# Works out how far a recovery has come on this host, from the marker files in the recovery's directory. Any one of
-# several files proves that a stage was reached. So a stage is not repeated if someone deletes a file by accident. The
-# file names of earlier releases are recognized too.
+# Works out how far a recovery has come on this host, from the marker files in the recovery's directory.
+# A stage leaves several marker files, and any one of them is enough. Deleting one by accident therefore does not make a
+# script repeat the stage. The file names that earlier releases used count too.
 
 # Succeeds if a recovery's directory shows that any of the given jobs has finished. A job is a script, such as `verify`.
 has_finished_job() {
@@ -951,9 +951,9 @@ get_recovery_stage() {
   fi
 }
 
-# Succeeds if phase 4 has allowed the Control Plane to start on this host. Phase 4 does so by creating the directory
-# joined/RECOVERY_ID for the start guard. Hosts that rejoin create that directory too. So this function also looks for
-# the marker file `source`, which only the recovery host has.
+# Succeeds if this is the recovery host, and phase 4 has allowed its Control Plane to start. Two things must exist:
+#   joined/RECOVERY_ID   the directory that the start guard requires. Phase 4 creates it, but so does a rejoining host
+#   source               a marker file that only the recovery host has
 has_allowed_restored_etcd_start() {
   local directory="$1"
   [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
@@ -1087,8 +1087,8 @@ require_valid_certificates() {
   done
 }
 
-# Prints advice on replacing a bad certificate and its key. The advice is never to restore a whole backup, which would
-# discard this host's newer etcd data. Besides, the scripts refuse to restore while the cluster has quorum.
+# Prints advice on replacing a bad certificate and its key. It never suggests restoring a whole backup. That would
+# discard this host's newer etcd data, and the scripts refuse to restore while the cluster has quorum.
 get_certificate_repair_advice() {
   local directory="$1" name="$2"
   local record="${DATA_DIR}/plan-recovery/backup" archive=''
@@ -1216,7 +1216,7 @@ probe_server() {
   echo unreachable
 }
 
-# Prints the state of a server that has an open port, in the format of probe_server.
+# Does the work of probe_server for one address with an open port: prints the server's state, such as `serving`.
 probe_server_at_urls() {
   local api_url="$1" client_url="$2" peer_url="$3"
   local has_leader api_state='silent' voters revision
@@ -1235,7 +1235,7 @@ probe_server_at_urls() {
   fi
 }
 
-# Probes servers in parallel, and sets STATE_OF, REVISION_OF, VOTERS_OF and HAS_LEADER_OF for each.
+# Probes servers in parallel. Stores the results by host in STATE_OF, REVISION_OF, VOTERS_OF and HAS_LEADER_OF.
 probe_etcd_servers() {
   local servers="$1" seconds="${2:-}"
   local answers host state revision voters has_leader
@@ -1252,7 +1252,7 @@ probe_etcd_servers() {
   done <<<"${answers}"
 }
 
-# Prints a server's name, followed by its state from probe_server.
+# Probes a server, and prints its name and state on one line, such as `host-2 serving`.
 describe_server() {
   local seconds="$1" host="$2"
   printf '%s ' "${host}"
@@ -1271,10 +1271,10 @@ get_other_servers_in_state() {
 # ==== 2. Addresses ====================================================================================================
 
 # == new-addresses.sh
-# A host has "moved" if its IP address differs from the inventory's. Each script first writes the new addresses into its
-# variables, so that other functions need not handle moves.
+# A host has "moved" if its IP address differs from the inventory's. Each script begins by putting the new addresses
+# into its address variables. The rest of the script can then ignore moves.
 #
-# A script learns of moves from --address and --moved, from the API's list of hosts, and from plan-recovery/addresses.
+# A script learns of moves from --address, --moved, the API's list of hosts, and the file plan-recovery/addresses.
 # Each script saves the known moves in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
 
 # Updates the address variables of hosts whose IP address has changed. Reads the file plan-recovery/addresses, and then
@@ -1286,7 +1286,7 @@ load_new_addresses() {
   for directory in "$@"; do
     if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
     while read -r host former address; do
-      # Skip a saved move if the inventory lacks the former address, because the bundle was then compiled after it.
+      # Apply a saved move only if the inventory still has the old address. Otherwise the bundle is newer than the move.
       if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then set_host_address "${host}" "${address}"; fi
     done <"${directory}/plan-recovery/addresses"
     break
@@ -1313,8 +1313,8 @@ require_valid_new_address() {
   elif ! is_same_ip_version "${address}" "${known%% *}"; then
     die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
   fi
-  # The new address must not belong to another machine. Hosts that shared an address are on the same machine, so they
-  # may move to the same new address.
+  # Reject an address of another machine. Two hosts with the same old address run on one machine, so they may share the
+  # new address too.
   machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
   for other in "${!ADDRESSES_OF[@]}"; do
     other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
@@ -1350,8 +1350,8 @@ has_moved() {
   [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
 }
 
-# Succeeds if this host has moved, or --address was given. Its certificates and configuration may then have an old IP
-# address. --address counts even if it matches the inventory, because the inventory may be newer than those files.
+# Succeeds if this host's certificates and configuration may have an old IP address: the host has moved, or --address is
+# given. --address counts even if it matches the inventory, because the inventory may be newer than those files.
 has_own_address_changed() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
 
 # Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host whose IP address differs from the one in the inventory.
@@ -1447,17 +1447,16 @@ get_control_plane_etcd_value() {
 
 # == source.sh
 
-# Exits unless this host has etcd's tools, valid credentials and certificates, data that can be renamed, free loopback
-# ports, and the service that the inventory describes. These checks do not depend on quorum being lost, so a healthy
-# cluster passes them too. The credentials are read from the argument `directory`, which is the data directory or an
-# extracted backup.
+# Exits unless this host has the tools, credentials and certificates that a recovery needs. Its etcd data must also be
+# movable, the loopback ports must be free, and its service must match the inventory. A host in a healthy cluster passes
+# these checks too. The argument `directory` has the credentials: it is the data directory, or an extracted backup.
 require_recoverable_host() {
   local directory="${1:-${DATA_DIR}}"
   require_enough_virtual_memory
   require_etcd_tools 'etcd' 'etcdctl' 'etcdutl'
   require_own_etcd_credentials "${directory}" "restore a backup archive of ${HOST}: bash recover.sh --from FILE"
   require_valid_certificates "${directory}/certificates"
-  # A new address need not be in the certificate yet, because phase 3 signs a new certificate for it.
+  # Skip the check if this host has a new address, because phase 3 signs a new certificate for that address.
   if ! has_own_address_changed; then require_address_in_certificate "${directory}/certificates"; fi
   require_valid_api_certificates
   require_movable_etcd_data
@@ -1474,8 +1473,8 @@ require_installed_version_fits_backup() {
   require_version_fits_backup 'this machine' "${version}"
 }
 
-# Exits unless there is data or a backup to restore that matches the inventory's checksum, if it has one.
-# Also exits if a repeated attempt would restore different data than the first attempt.
+# Exits unless there is etcd data or a backup to restore. If the inventory names a backup with a checksum, the file must
+# match it. Once phase 2 has restored data, this also exits if --from asks for different data.
 # The arguments come from the inventory. Sets BACKUP_FILE and CREDENTIALS_DIR, and sets SOURCE to what is restored:
 #   local      this host's etcd/, or BACKUP_FILE if there is one and it is newer
 #   backup     BACKUP_FILE
@@ -1506,8 +1505,9 @@ select_restore_source() {
   if [[ -n "${BACKUP_FILE}" ]]; then load_backup; fi
 }
 
-# Exits if another server's etcd is running. That server has newer data than any backup, and may already have been
-# recovered, so no backup should be restored here. Without certificates, this machine can only test for open peer ports.
+# Exits if etcd is running on another server, because restoring a backup here would then be wrong. That server has newer
+# data than any backup, and may already have been recovered. Only the peer ports are tested, because this machine has no
+# certificates with which to query etcd.
 require_no_other_etcd_running() {
   local host listening
   local -a peer_urls=()
@@ -1566,9 +1566,9 @@ require_matching_file_checksum() {
   fi
 }
 
-# Exits unless the data to restore is intact and fits on the disk, the Control Plane is of the release that wrote it,
-# and no server that answers has a higher revision. Without --from, it also exits if a local backup has a higher
-# revision.
+# Exits unless the data to restore is intact, and at least as new as that of every server that answers.
+# The data must also fit on the disk, and the installed Control Plane must be the release that wrote it.
+# Without --from, the data must also be at least as new as every local backup.
 # Sets LOCAL_BACKUPS. If this host's etcd is not running, also sets FILE_REVISION, the revision of etcd's database file.
 require_usable_restore_source() {
   local own_revision
@@ -1588,8 +1588,8 @@ require_usable_restore_source() {
   elif [[ "${SOURCE}" == 'local' ]]; then
     require_usable_local_etcd_data
     LOCAL_BACKUPS=$(list_backups_by_revision)
-    # The revision of this host's data may still be unknown. In that case, phase 1 compares it with the other servers
-    # and the backups, before anything is stopped.
+    # If the revision of this host's data is still unknown, the checks for newer data are skipped here. Phase 1 makes
+    # them later, before it stops anything.
     if [[ -n "${BACKUP_FILE}" ]]; then
       own_revision=$(get_own_revision)
       if ((BACKUP_REVISION > ${own_revision:-0})); then require_installed_version_fits_backup; fi
@@ -1635,8 +1635,8 @@ require_room_to_restore() {
   require_free_space "${BACKUP_FILE}" "$((snapshot_size > file_size ? 2 * snapshot_size / file_size + 1 : 2))"
 }
 
-# Exits if the backup has a voting member that the inventory lacks, unless the operator has fenced that member. The
-# inventory may be out of date, in which case the member could still be running.
+# Checks that every voting etcd member in the backup is either in the inventory or named in --fenced. Any other member
+# could still be running, because the inventory may be out of date.
 require_backup_voters_fenced() {
   local voter
   for voter in ${BACKUP_VOTERS}; do
@@ -1724,9 +1724,9 @@ require_responding_file_system() {
 # State in plan-recovery/, on disk or in etcd: joined
 
 # == fencing.sh
-# No probe can tell a server that is off from one behind a network partition, so the operator has to say which it is.
+# Has the operator confirm that the lost servers are off. To a probe, a network partition looks the same as a power cut.
 
-# Exits unless --fenced names only other servers. Two more kinds of host are accepted:
+# Exits unless --fenced names only other servers. The option may also name:
 # - a voting member listed in the backup, because the inventory may lack that server
 # - a host whose IP address has changed, because its old machine has to be fenced
 require_valid_fenced_option() {
@@ -1745,8 +1745,8 @@ require_valid_fenced_option() {
 # == former-addresses.sh
 # Finds etcd members and certificates that still use a host's old IP address after that address has changed.
 
-# Exits unless etcd has stopped at the former address of every server that has moved. The machine at that address could
-# still be running the old cluster. The other checks would miss that machine, because they probe only the new address.
+# Exits unless etcd has stopped at each moved server's old IP address. A machine at the old address could still be
+# running the old cluster. The other checks would miss that machine, because they probe only the new address.
 require_no_etcd_at_old_addresses() {
   local seconds="${1:-1.3}" # allows for one lost packet
   local host former url listening fix
@@ -1865,9 +1865,9 @@ has_expired_certificate() {
   ! is_successful '^1 .*certificate will expire' openssl x509 -noout -checkend 0 -in "${file}"
 }
 
-# Checks that the API's certificate covers this host's new address. The scripts cannot reissue the certificate, because
-# only the operator's CA can sign it. It is not known which of the TLS files is the server certificate. So the check
-# fails if some file covers the old address and no file covers the new address.
+# Exits if the API's certificate covers this host's old address but not its new one. The operator must then replace it,
+# because only the operator's CA can sign it. Any of the given TLS files could be that certificate, so the check passes
+# as soon as one file covers the new address.
 require_api_cert_for_new_address() {
   local paths="$1"
   local path file outdated=''
@@ -2070,9 +2070,9 @@ assess_quorum_from_probes() {
   IFS=';' read -r QUORUM_VERDICT QUORUM_HOSTS TALLY <<<"${result}"
 }
 
-# Exits unless no server has a leader, and too few voting members can run to elect one. Unreachable servers count as
-# down here, so phase 1 must also have the operator confirm that they are off. The argument is `local` if the recovery
-# restores this host's own etcd data.
+# Exits unless quorum is lost. That means that no server has a leader, and too few voting members can run to elect one.
+# An unreachable server counts as down here, so phase 1 must also have the operator confirm that it is off.
+# The argument is `local` if the recovery restores this host's own etcd data.
 require_quorum_lost() {
   local source="$1"
   local service_state stop_command fix
@@ -2094,7 +2094,7 @@ require_quorum_lost() {
   # Rarely: no server can report the voting members
   if ! is_one_of running "${STATE_OF[@]}" && ! has_marker_file id; then require_no_client_host_api_up; fi
 
-  # This host cannot vote if its certificate lacks its new address, because the old members then reject it.
+  # If this host's certificate lacks its new address, the other members reject it. So do not count its vote.
   if is_certificate_for_old_address; then STATE_OF["${HOST}"]='moved'; fi
 
   if ! is_one_of "${STATE_OF["${HOST}"]}" running unreachable; then assess_quorum_from_probes; fi
@@ -2124,7 +2124,7 @@ get_quorum_not_lost_advice() {
 }
 
 # Exits unless etcd has stopped at the former address of every server that has moved.
-# Then probes the given servers, and decides whether quorum is lost. The second argument is the connection timeout.
+# Then probes the given servers, and decides whether quorum is lost. `seconds` is the connection timeout.
 assess_quorum_of_servers() {
   local servers="$1" seconds="${2:-}"
   require_no_etcd_at_old_addresses "${seconds}"
@@ -2187,9 +2187,9 @@ require_no_newer_data_elsewhere() {
 
 # == assess-server-probes.jq
 
-# Decides whether quorum is lost. Reads a line ID STATE VOTING_MEMBERS for each server. Prints
-# RESULT;SERVERS;TALLY. RESULT is a word such as `lost` or `kept`, and SERVERS are the servers that cause it.
-# TALLY is a phrase that says how many voting members can run.
+# Decides whether quorum is lost. Reads one line for each server: ID STATE VOTING_MEMBERS. Prints the
+# verdict, the servers on which it is based, and a phrase for the operator. For example:
+#   lost;host-1;1 of 3 voting members can run, 2 required
 jq_assess_server_probes() {
   jq '
     # The rule that decides whether quorum is lost, for phases 1 to 4 and triage.sh.
@@ -2197,6 +2197,7 @@ jq_assess_server_probes() {
     # The input lists every server as {id, state, voters}. `state` is a result of probe_server, or `startable` for a
     # stopped member with intact data. `voters` is the list of voting members that the server reports, or null.
 
+    # Returns how many members of the input list make a majority.
     def quorum_size: length / 2 | floor + 1;
     # Returns the IDs of the servers that are in any of the given states.
     def ids_in(states): map(select(.state | IN(states)).id);
@@ -2207,8 +2208,8 @@ jq_assess_server_probes() {
     # Returns the voting members that are not in the inventory.
     def list_unknown_voters: (reported_voter_lists | add | unique) - map(.id) - ["(unstarted)"];
 
-    # Counts the voting members that can run. Servers may report different member lists, and quorum is lost only
-    # if no list has a majority. So this uses the list that is closest to a majority.
+    # Counts the voting members that can run. If the servers report different member lists, this uses the list
+    # with the best chance of a majority. A majority in any one list means that quorum is not lost.
     def count_voters:
       ids_in("running", "startable") as $can_run
       | reported_voter_lists
@@ -2216,9 +2217,9 @@ jq_assess_server_probes() {
         | .missing = .required - (.available | length))
       | min_by(.missing);
 
-    # Decides whether quorum is lost. `hosts` lists the servers that cause the verdict. The verdict `lost`
-    # requires:
-    # - No server has a leader, or may have one.
+    # Decides whether quorum is lost. Returns the `verdict`, and in `hosts` the servers that it is based on.
+    # The verdict is `lost` only if all of these are true:
+    # - No server reports a leader, and no server'\''s state is `unknown`.
     # - Every voting member is in the inventory.
     # - Too few members can run to elect a leader.
     def assess_quorum:
@@ -2245,8 +2246,8 @@ jq_assess_server_probes() {
 # == facts.sh
 # Collects the facts about the cluster from which the restore plan is derived. Most come from the preflight checks.
 
-# Prints the facts for the restore plan as JSON. The first argument says whether phase 3 invalidates old etcd auth
-# tokens: never, always or if-needed. Further arguments are JSON objects with facts about the orchestrator.
+# Prints, as JSON, the facts from which the restore plan is computed. `invalidate_tokens` says whether phase 3 revokes
+# old etcd auth tokens: never, always or if-needed. Further arguments are JSON objects with the orchestrator's facts.
 describe_restore_plan_facts() {
   local invalidate_tokens="$1" extras=("${@:2}")
   local hosts uptime now progress addresses options decisions backup earlier databases
@@ -2255,8 +2256,8 @@ describe_restore_plan_facts() {
   uptime=$(get_uptime)
   progress=$(describe_recovery_progress)
   addresses=$(format_new_addresses)
-  # A checksum of etcd's files identifies the data only if etcd is stopped. A running etcd may rewrite its files without
-  # changing any key, so its revision is used instead.
+  # Take a checksum of etcd's files, so that a later change of the data can be detected. If etcd is running, its
+  # revision serves that purpose instead, because a running etcd may rewrite its files without changing any key.
   if [[ "${OWN_STATE}" != 'running' ]]; then digest=$(get_data_digest etcd); fi
   options=$(list_options_affecting_plan)
   decisions=$(get_lost_host_decisions)
@@ -2275,7 +2276,7 @@ describe_restore_plan_facts() {
     --arg options "${options}" --arg decisions "${decisions}" --arg invalidate_tokens "${invalidate_tokens}"
 }
 
-# Prints the state of the recovery in RUN_DIR, and the name of this host's current recovery, if it has one.
+# Prints STATE [NAME]: the state of the recovery in RUN_DIR, and the name of this host's most recent recovery, if any.
 describe_recovery_progress() {
   local current state
   current=$(get_current_recovery_dir plan-recovery)
@@ -2283,11 +2284,11 @@ describe_recovery_progress() {
   echo "${state}${current:+ ${current##*/}}"
 }
 
-# Prints a line for each host. For a client host, the line is `client NAME STATE`. For a server, it is `server NAME
-# STATE REVISION VOTERS HAS_LEADER`, which describes the server's etcd, followed by any of these flags:
-#   stopped   an earlier attempt at this recovery has stopped its Control Plane, and its machine is up
-#   moving    its address has changed in this run, so its old machine may still be running at the former address
-#   moved     this host has a new address, or its files may not have the inventory's address yet
+# Prints a line for each host: `client NAME STATE`, or `server NAME STATE REVISION VOTERS HAS_LEADER [FLAG...]`. A
+# server's values describe its etcd. The flags are:
+#   stopped   the server is up, but an earlier attempt at this recovery has stopped its Control Plane
+#   moving    the server got a new address in this run, so its old machine may still be running at the former address
+#   moved     the server is this host, and its certificates and configuration may still have an old address
 describe_hosts() {
   local host state marks service_state
   for host in "${SERVERS[@]}"; do
@@ -2342,8 +2343,8 @@ describe_backup() {
     "${SCRATCH}/backup/manifest.json"
 }
 
-# Prints what an earlier attempt at phase 1 of this recovery has decided and restored. Earlier releases had no restore
-# plan, and left marker files instead.
+# If phase 1 of this recovery has run before, prints what that run decided and restored, as JSON. Reads that run's
+# restore plan, and also its marker files, which earlier releases of plan wrote instead.
 describe_earlier_attempt() {
   local plan source='' revision='' current='' markers=''
   if [[ ! -d "${RUN_DIR}" ]]; then return 0; fi
@@ -2371,9 +2372,9 @@ describe_nodes_in_restore_data() {
   echo "{\"databases\": ${state}}"
 }
 
-# Reads the etcd data to be restored, and prints its Postgres nodes and the time of this host's last heartbeat. The
-# running etcd rejects every login without quorum, so this starts a temporary etcd on a copy in memory.
-# Fails if the data exceeds 256 MB or does not fit. The result is only used for a forecast, which is not worth a delay.
+# Prints the database nodes in the etcd data to be restored, and the time of this host's last heartbeat. Reads a copy in
+# memory through a temporary etcd, because the real etcd rejects every login without quorum. Fails if the data exceeds
+# 256 MB or the free memory. The result only predicts the recovery's effects, so it is not worth a long wait.
 read_nodes_from_etcd_data() (
   local file="$1"
   local copy="${SCRATCH}/preview" copies=1 size free written_at
@@ -2398,8 +2399,8 @@ read_nodes_from_etcd_data() (
   read_etcd_database_state | jq_summarize_nodes -c --argjson writtenAt "${written_at:-null}"
 )
 
-# Notes this host's etcd revision if another server has a leader while this host has none, which indicates a network
-# partition. check.sh is read-only, so the note goes to the scratch directory. Phase 1 later saves it to disk.
+# Records a sign of a network partition: another server has an etcd leader, while this host has none. The record is this
+# host's etcd revision. It goes to the scratch directory, because check.sh is read-only. Phase 1 saves it to disk.
 record_evidence_of_partition() {
   if [[ "${QUORUM_VERDICT}" != 'kept' || "${OWN_STATE}" == 'serving' ]]; then return 0; fi
   if [[ "${REVISION_OF["${HOST}"]}" != 'unknown' ]]; then
@@ -2434,9 +2435,10 @@ format_new_addresses() {
 
 # == describe-earlier-attempt.jq
 
-# Prints what an earlier attempt at phase 1 decided and restored. $plan has the promotion rule and the steps of
-# that attempt's restore plan. Earlier releases wrote marker files instead. From those files, $current has the
-# revision at which etcd lost its leader, and $markers has the names of the other markers.
+# Prints what an earlier attempt at phase 1 decided and restored. $plan has that attempt's promotion rule
+# and steps. Older releases saved these facts in marker files, which are passed in two other arguments:
+#   $current   the revision at which etcd lost its leader
+#   $markers   the names of the other marker files that exist
 jq_describe_earlier_attempt() {
   jq '
     def has_marker($name): $markers | contains($name);
@@ -2495,7 +2497,7 @@ list_backups() {
   if [[ -z "${files}" ]]; then return 0; fi
   while IFS= read -r file; do
     if [[ "${file}" == *.db ]]; then
-      # etcdutl reads the whole file, which takes too long for a list of large snapshots.
+      # Give up after 5 s, so that a large snapshot cannot delay the list. etcdutl has to read the whole file.
       revision=$(with_timeout 5 etcdutl snapshot status -w json -- "${file}" | jq -r .revision) || revision=''
       created=$(get_modification_time "${file}") || created=''
     else
@@ -2561,9 +2563,8 @@ verify_archived_snapshot() {
   require_snapshot_checksum "${file}" "${directory}" "${checksum}"
 }
 
-# After an extraction has failed, finds out whether the archive is damaged. The cause may instead be a full disk, so
-# this function reads the archive again without writing anything. Exits if the second read fails too. Otherwise returns
-# the status of the first failure.
+# Exits if an extraction has just failed because the archive is damaged. To rule out a full disk, this reads the archive
+# again without writing anything. If the archive is intact, returns the exit status of the failed extraction.
 reject_if_truncated() {
   local status="$?" file="$1" directory="$2"
   if ! is_backup_decodable "${file}" "${directory}" \
@@ -2611,9 +2612,9 @@ extract_snapshot() {
 # Compares this host's etcd data with its backups. The argument `backups` is the output of list_backups, highest
 # revision first.
 
-# Exits if a backup on this host has a higher revision than the data to restore. That happens, for example, after a disk
-# was restored from an image. The operator has to choose, because the backup could be from a recovery that was rolled
-# back.
+# Exits if a backup on this host has a higher revision than the data to restore, for example after a disk was restored
+# from an image. The operator must then choose between the backup and that data. The script cannot simply prefer the
+# backup, because the backup could be from a recovery that was rolled back.
 require_no_newer_backup() {
   local restored="$1" backups="$2"
   local revision created path age
@@ -2638,8 +2639,8 @@ require_no_newer_backup() {
 
 # == force-new-cluster.sh
 
-# Exits unless this machine manages a usable Swarm with no other recovery in progress, or has a stack file for creating
-# a new Swarm.
+# Exits unless this machine is a manager of a usable Swarm, or has a stack file for creating a new Swarm.
+# Also exits if another recovery is in progress in the Swarm.
 # Sets SWARM_ACTION to what phase 1 must do to get a Swarm with a leader:
 #   keep      nothing
 #   force     run docker swarm init --force-new-cluster
@@ -2777,7 +2778,7 @@ require_no_other_recovery_in_swarm() {
   fi
 }
 
-# If the Control Plane's service is missing or only partly deployed, checks that a stack file can deploy it again.
+# Checks that the Control Plane's Swarm service is fully deployed, or else that there is a stack file to deploy it from.
 require_service_or_stack_file() {
   local existing
   existing=$(get_service_names)
@@ -2967,14 +2968,14 @@ jq_swarm_settings() {
 jq_swarm_init_options() {
   jq '
     def option($name; $default): values | select(. != $default) | $name, .;
-    def duration: values | "\(. / 1e6 | floor)ms";
+    def format_nanoseconds: values | "\(. / 1e6 | floor)ms";
 
     (.dataPathPort | option("--data-path-port"; 4789)),
     (select(.addressPools[0] and (.addressPools != ["10.0.0.0/8"] or (.subnetSize // 24) != 24))
       | (.addressPools[] | "--default-addr-pool", .), "--default-addr-pool-mask-length", .subnetSize // 24),
     (.taskHistoryLimit | option("--task-history-limit"; 5)),
-    (.heartbeat | duration | option("--dispatcher-heartbeat"; "5000ms")),
-    (.certificateExpiry | duration | option("--cert-expiry"; "7776000000ms")),
+    (.heartbeat | format_nanoseconds | option("--dispatcher-heartbeat"; "5000ms")),
+    (.certificateExpiry | format_nanoseconds | option("--cert-expiry"; "7776000000ms")),
     (.snapshotInterval | option("--snapshot-interval"; 10000)),
     (.maxSnapshots | option("--max-snapshots"; 0))' "$@"
 }
@@ -2983,9 +2984,9 @@ jq_swarm_init_options() {
 
 # == swarm/new-address.sh
 
-# Succeeds if this host has a new IP address, but its Swarm node still advertises an address that the machine has lost.
-# A Swarm node keeps its first address, even after --force-new-cluster. Fails if the machine still has the advertised
-# address, for example because the Swarm runs on a separate network.
+# Succeeds if this host has a new IP address, but its Swarm node still advertises the old one. A Swarm node keeps its
+# first address, even after --force-new-cluster. An advertised address is not stale while the machine still has it, as
+# when the Swarm runs on a separate network.
 has_stale_swarm_address() {
   local address docker_root
   has_own_address_changed || return 1
@@ -3007,10 +3008,10 @@ has_stale_swarm_address() {
 # the rehearsal (the scheduled test restore of a backup).
 
 # Exits unless this machine's host name satisfies the placement constraints of the Control Plane's service.
-# Docker shows the constraints only while the Swarm has a leader, but waiting for --force-new-cluster would prolong the
-# databases' outage. So without a leader, the check fails only if both of these signs point to a renamed machine:
-#   - The last container had a different host name. That alone could come from "hostname:" in the stack file.
-#   - The stack file requires that former name. That alone could mean that the file is outdated.
+# Docker shows the constraints only while the Swarm has a leader, and checking after --force-new-cluster would prolong
+# the outage. So without a leader, this exits only if it finds both of these signs of a renamed machine:
+#   - The last container had a different host name. (An innocent cause is "hostname:" in the stack file.)
+#   - The stack file requires that former name. (An innocent cause is an outdated stack file.)
 require_unchanged_host_name() {
   local service former current stack constraints
   if ! is_one_of "${SWARM_ACTION}" keep force; then return 0; fi # a new Swarm pins the service to this node
@@ -3150,8 +3151,8 @@ jq_force_new_cluster_addresses() {
 
 # == swarm/describe-swarm.jq
 
-# Reads the Swarm's settings, and prints the facts about the Swarm for the restore plan. The settings and the stack
-# file's digest are included only if phase 1 has to create an empty Swarm.
+# Prints what the restore plan needs to know about the Swarm. If phase 1 has to create an empty Swarm, that
+# includes the digest of the stack file ($stack) and the Swarm's settings (the input).
 jq_describe_swarm() {
   jq '
     {orchestrator: ({$action, dockerRoot: $root, forceNewClusterOptions: ($options / " ")}
@@ -3219,8 +3220,8 @@ format_lost_host_decisions() {
   echo "${entries}"
 }
 
-# Adds the hosts named by the options --also and --retire to LOST_HOST_ACTION_OF, as permanently lost. A host in --also
-# is to be replaced, unless the operator has already decided to retire it.
+# Adds the permanently lost hosts from the command line to LOST_HOST_ACTION_OF. --retire lists hosts to retire. --also
+# lists further hosts to replace, but does not override an earlier decision to retire a host.
 add_lost_hosts_from_options() {
   local host lost="${OPTIONS[--also]:-}" retired="${OPTIONS[--retire]:-}"
   for host in ${lost//,/ }; do LOST_HOST_ACTION_OF["${host}"]="${LOST_HOST_ACTION_OF["${host}"]:-replace}"; done
@@ -3251,8 +3252,8 @@ decode_backup() {
   fi
 }
 
-# Succeeds if age or a decompressor has reached a verdict on the backup: intact, damaged or wrong key. Fails if the
-# program stopped for an unrelated reason, such as a lack of memory.
+# Succeeds if the exit status and error of age or a decompressor say something about the backup: it is intact, it is
+# damaged, or the key is wrong. Fails if the program stopped for an unrelated reason, such as a lack of memory.
 is_decoder_result_conclusive() {
   local status="$1" error="$2"
   local cut_off='unexpected (end of|eof)|premature end|ends unexpectedly'
@@ -3264,9 +3265,9 @@ is_decoder_result_conclusive() {
   has_valid_answer "^[12] .*(${cut_off}|${damaged}|${foreign}|${encrypted})" "${status}" "${error}"
 }
 
-# Succeeds if a backup archive can be decrypted and decompressed to its end. To find out which program fails, this runs
-# the first program alone, then the first two, and so on. In a full pipeline, one program's failure looks like a
-# truncated file to the next program.
+# Succeeds if a whole backup archive can be decrypted and decompressed. The decoders, such as age and gzip, are added to
+# the pipeline one at a time, to show which one fails. In a full pipeline, one decoder's failure would look like a
+# truncated file to the next decoder.
 is_backup_decodable() {
   local file="$1" directory="$2"
   local count error status=0
@@ -3306,10 +3307,10 @@ stream_snapshot() {
 
 die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
 
-# Prints one JSON object with this bundle's etcd keys, Patroni's keys and the Control Plane's instances, or exits. All
-# are read at the same etcd revision. Any arguments are further key prefixes to read. See jq_decode_records. Looking up
-# the Control Plane's key prefix takes another etcd login. So the first attempt assumes KEY_ROOT, which is usually
-# empty, and the prefix is looked up only if that attempt fails.
+# Prints the databases' state in etcd as one JSON object (see jq_decode_records), or exits. It has the recovery's keys,
+# Patroni's keys and the Control Plane's instances, all at one revision. Arguments are further key prefixes to read.
+# The first attempt assumes that the Control Plane's keys begin with KEY_ROOT, which is usually empty. Their real prefix
+# is looked up only if that attempt fails, because the lookup costs another etcd login.
 # shellcheck disable=SC2120  # most callers need no further prefix
 read_etcd_database_state() {
   local records root
@@ -3353,8 +3354,8 @@ jq_decode_records() {
       + ([("accepted baselines cleared holds losses promotions quarantine removed repairs restore retired schemas",
           "set-up timelines verdicts" | . / " ")[]
         as $folder | {($folder): below("plan-recovery/\($folder)/")}] | add)
-    # Ignore a quarantine whose saved creation time differs from the instance'\''s. An instance that was removed and
-    # added again has the same id, but must not inherit the old quarantine.
+    # Keep a quarantine only if the `created_at` saved with it matches the instance'\''s. An instance that was
+    # removed and added again has the same id, but must not inherit the old quarantine.
     | .quarantine as $records | .quarantine = [.instances[] | ($records[.id] | values) as $record
       | select($record.created_at == .created_at) | . + $record]' "$@"
 }
@@ -3385,6 +3386,7 @@ jq_summarize_nodes() {
 jq_collect_facts() {
   jq '
     def lines: split("\n")[] | select(. != "");
+    # Converts a string of digits to a number, and any other string to null.
     def number: [select(test("^[0-9]+$")) | tonumber][0];
 
     [$hosts | lines | split(" ")] as $rows
@@ -3453,6 +3455,7 @@ jq_plan_restore() {
     # Only the operator can rule out a partition, because from this host it can look like a power failure.
     # Evidence of a missed failover overrides what the operator says.
 
+    # Returns this host'\''s entry in the list of servers.
     def own: .host as $host | .servers[] | select(.id == $host);
     def other_servers: .host as $host | .servers[] | select(.id != $host);
     def has_flag($flag): any(.marks[]; . == $flag);
@@ -3461,17 +3464,17 @@ jq_plan_restore() {
     def survivors: [other_servers | select(.state == "running" or has_flag("stopped")).id];
     def running_clients: [.clients[] | select(.state == "running").id];
 
-    # Says which data is restored. The result "freshest" means that a snapshot from the inventory seems newer than
-    # the local etcd data. Phase 1 then compares the two, and uses the newer.
+    # Says which data is restored, such as "own" for this host'\''s etcd data. "freshest" means that the inventory
+    # names a backup that seems newer than this host'\''s data. Phase 1 then compares the two, and uses the newer.
     def restore_source:
       if .source != "local" then .source
       elif .backup != null and .backup.revision > (own_revision // 0) then "freshest"
       else "own" end;
 
-    # Returns the revision at which the local etcd lost its leader. Returns null if that etcd may have been down,
-    # and so may have missed changes. A member that restarts without quorum does not answer at all, so the answer
-    # "no leader" proves that it kept running. After phase 1 has stopped etcd, the first check'\''s result is reused,
-    # unless the revision has grown.
+    # Returns the revision at which this host'\''s etcd lost its leader, provided that this etcd never went down.
+    # Otherwise returns null, because it may have missed changes. The answer "no leader" proves that etcd stayed
+    # up, because a member that restarts without quorum does not answer at all. Once phase 1 has stopped etcd,
+    # the revision from the earlier attempt is returned, unless the data has since reached a higher revision.
     def leaderless_revision:
       .earlier.promotion.currentRevision as $earlier
       | if .source == "local" and (own | .reportsNoLeader and (has_flag("moved") | not)) then own.revision
@@ -3497,10 +3500,12 @@ jq_plan_restore() {
         elif could_absent_servers_elect_leader and .options["--no-partition"] == null then "partition"
         else null end;
 
-    # Returns the promotion rule (hold-all or keep-primaries), and the hosts that are known to be running or lost.
-    # A client host that does not answer counts as lost. It needs no fencing: without etcd, Patroni demotes any
-    # primary that has replicas. A client host whose machine answers but whose Control Plane is down may have
-    # rebooted, so it is in neither list.
+    # Returns the promotion rule. `hold-all` holds every node with replicas. `keep-primaries` has two lists:
+    #   runningHosts   a primary on one of these hosts stays the primary
+    #   lostHosts      a replica that has caught up can be promoted without waiting for these hosts
+    # A client host that does not answer counts as lost. It needs no fencing, because without etcd, Patroni
+    # demotes any primary that has replicas. If only its Control Plane is down, a client host is in neither
+    # list: it is not lost, but it may have rebooted.
     def promotion:
       reason_to_hold as $reason
       | if $reason != null then {rule: "hold-all", $reason, currentRevision: null, runningHosts: [], lostHosts: []}
@@ -3509,10 +3514,14 @@ jq_plan_restore() {
           lostHosts: ([other_servers.id] - survivors + [.clients[] | select(.state == "silent").id])} end;
     # The part of a restore plan that depends on what happens to the Swarm.
 
+    # Whether phase 1 restarts this host'\''s database containers, as forcing or replacing the Swarm cluster does.
     def restarts_instances: .orchestrator.action | IN("force", "replace");
+    # Whether the Swarm is kept as it is, so that no database container restarts.
     def keeps_instances_running: .orchestrator.action == "keep";
+    # The effect that the restore plan lists for a surviving client host.
     def client_restart_kind: "restarts-in-phase-4";
 
+    # Returns {STEP: whether to run it} for the steps of a restore that are specific to Swarm.
     def orchestrator_steps:
       .orchestrator.action as $action
       | {"stage-data": (.source != "restored"),
@@ -3521,6 +3530,7 @@ jq_plan_restore() {
         "leave-swarm": ($action == "replace"),
         "create-swarm": ($action | IN("replace", "create"))};
 
+    # Describes to the operator what the restore will do to the Swarm.
     def orchestrator_effects:
       .host as $host | .orchestrator.action as $action
       | {subject: "Swarm"} + if $action == "force" then
@@ -3534,9 +3544,9 @@ jq_plan_restore() {
       select(restarts_instances) | {kind: "restarts-containers", text: "every container on \(.host) restarts"};
     # Lists the effects of a restore plan on the etcd data, each host and each database node. An effect has a subject
     # (what it affects), a kind, and further fields that depend on the kind.
-    # Predicts for each database node whether it will keep its primary, get a new one, or stay read-only. This is
-    # only a forecast. Phase 3 makes the real decision, by the same rule. The function jq_decide_hold chooses the
-    # instance to promote.
+    # Predicts for each database node whether it will keep its primary, get a new one, or stay read-only. The
+    # prediction is not binding. Phase 3 later applies the same rule to decide which nodes to hold, and
+    # decide-hold.jq chooses the instance to promote.
     # Orders the names of hosts, nodes, instances and databases as people expect, with n2 before n10. In bash, sort -V
     # does the same.
     def natural_key: [[strings | scan("[0-9]+|[^0-9]+") | if test("^[0-9]") then tonumber else . end], .];
@@ -3558,8 +3568,8 @@ jq_plan_restore() {
         elif $awaited == [] then promote("is-promoted")
         elif $leader != "plan-recovery-hold" and $awaited - $promotion.lostHosts == [] then
           promote("is-promoted-if-caught-up")
-        # Only client hosts are absent. The loss of quorum alone can make their Control Plane exit, so their
-        # Postgres may still be running.
+        # All the hosts that the node waits for are client hosts. Their Postgres may still be running, because a
+        # loss of quorum is enough to make their Control Plane exit.
         elif $awaited - [$facts.servers[].id] == $awaited then
           {kind: "is-promoted-if-running", hosts: ($awaited | unique_names)}
         else {kind: "is-held", hosts: ($awaited | unique_names)} end;
@@ -3588,6 +3598,7 @@ jq_plan_restore() {
       | if .databases == null then {subject: "databases", kind: ("are-unknown", "may-be-promoted")}
         else .databases.nodes[] | forecast_node($facts; $promotion; $running; $destroyed) end;
 
+    # Lists all effects of the restore: on the etcd data, the other servers, the nodes and the client hosts.
     def effects($promotion):
       (.destroyedHosts + (.decisions | keys)) as $destroyed | survivors as $survivors
       | data_effects,
@@ -3598,7 +3609,7 @@ jq_plan_restore() {
           else client_restart_kind end)});
     # Turns each effect of a restore plan into a sentence for the operator. No code depends on the wording.
     def names: join(", ");
-    def age: if . == null or . < 0 then "unknown" else "\(. / 3600 | floor) h \(. / 60 % 60) min" end;
+    def format_age: if . == null or . < 0 then "unknown" else "\(. / 3600 | floor) h \(. / 60 % 60) min" end;
     # Describes where a database node gets its new primary, and whose commits that primary may lack.
     def describe_promotion($condition):
       "gets a primary on \(.hosts | join(" or "))\($condition)"
@@ -3612,7 +3623,7 @@ jq_plan_restore() {
       elif .kind == "from-backup" then "is restored from \(.file), at revision \(.revision). Later changes are lost"
       elif .kind == "from-freshest" then "is restored from \(.file), at revision \(.revision), unless this host'\''s own data proves to be as new"
       elif .kind == "has-newer-data" then "has NEWER data of its own, at revision \(.revision), which is set aside"
-      elif .kind == "data-age" then "age of that data: \(.seconds | age)"
+      elif .kind == "data-age" then "age of that data: \(.seconds | format_age)"
       elif .kind == "rejoins-later" then "is up. Its API stays down until it rejoins, which is a later step"
       elif .kind == "server-is-lost" then "must stay off. Any change that only its etcd has is lost. Removing it is a later decision"
       elif .kind == "stays-off" then "must stay off for now. Any change that only its etcd has is lost"
@@ -3643,14 +3654,14 @@ jq_plan_restore() {
       [.servers[] | select(has_flag("moving") or is_unaccounted_for).id]
       + if .source == "backup" then .backup.voters - [.servers[].id] else [] end;
 
-    # Whether phase 3 has to invalidate old etcd auth tokens. An instance or a client host that kept running may
-    # still use such a token.
+    # Whether phase 3 has to invalidate the etcd auth tokens from before the restore. That forces any instance
+    # or client host that has kept running to log in to etcd again.
     def must_invalidate_tokens:
       .tokenWindow == "always" or (.tokenWindow == "if-needed"
         and (.clients != [] or survivors != [] or keeps_instances_running or .earlier.invalidatesTokens));
 
-    # Whether phase 3 has to run again. An earlier attempt may have decided to keep the existing primaries. If that
-    # decision has changed since, those primaries may be outdated, so phase 3 is repeated.
+    # Whether phase 3 has to run again. It must if an earlier attempt kept the existing primaries, and the
+    # restore plan now decides differently. The primaries that were kept may be outdated.
     def must_repeat_phase_3($promotion):
       .earlier.promotion | .rule == "keep-primaries" and del(.currentRevision) != ($promotion | del(.currentRevision));
 
@@ -3671,6 +3682,7 @@ jq_plan_restore() {
         "start-service": true}
       | [to_entries[] | select(.value).key];
 
+    # Whether an effect in the restore plan may promote a replica.
     def is_promotion:
       .kind | IN("may-be-promoted", "is-promoted", "is-promoted-if-caught-up", "is-promoted-if-running");
 
@@ -3938,8 +3950,8 @@ open_archive() {
   fi
   rm -- "${archive_head}"
 
-  # Verify the snapshot. With --apply or --skip-snapshot, a large snapshot is skipped to save time. With --apply,
-  # extract_snapshot still verifies it before anything is stopped.
+  # Verify the snapshot. To save time, --apply and --skip-snapshot skip this check for a large snapshot. That is safe
+  # with --apply, because extract_snapshot verifies the snapshot later, before anything is stopped.
   size=$(jq '.size // 0' "${manifest}")
   if [[ -z "${OPTIONS[--apply]:-}${OPTIONS['--skip-snapshot']:-}" ]] || ((size < 16 * 1024 * 1024)); then
     verify_archived_snapshot "${file}" "${directory}"
@@ -3988,8 +4000,8 @@ get_backup_format() {
   esac
 }
 
-# Exits unless the age private key from --identity is non-empty, if that option is given.
-# Copies the key to the in-memory scratch directory, because the key may come from a pipe that can be read only once.
+# Exits unless any key given with --identity is non-empty.
+# Saves that age private key in the in-memory scratch directory, because a key from a pipe can be read only once.
 load_age_private_key() {
   local identity="${OPTIONS[--identity]:-}"
   if [[ -z "${identity}" || -e "${SCRATCH}/identity" ]]; then return; fi
@@ -4096,7 +4108,8 @@ require_compatible_version() {
   fi
 }
 
-# Exits because a newer Control Plane may upgrade the etcd data. With --allow-upgrade, it only warns.
+# Exits with the given problem, or only warns if --allow-upgrade was given. Called if the Control Plane may be newer
+# than the etcd data, which it could then upgrade.
 require_allow_upgrade_option() {
   local expected="$1" problem="$2"
   local alternative='To upgrade instead, add --allow-upgrade'
@@ -4146,8 +4159,8 @@ probe_control_plane_image() {
   if [[ -n "${id}" ]]; then docker_once inspect --format '{{.Config.Image}}' "${id}"; fi
 }
 
-# Prints a name under which this machine has the given image, or nothing. If no local image has the tag, tries two
-# digests: the digest of the Control Plane's last container, and the digest that the backup has recorded.
+# Prints a reference to a local copy of the given image, or nothing. Looks for the image's tag first. An untagged copy
+# is found by its digest, which comes from the Control Plane's last container or from the backup.
 find_local_image() {
   local image="$1"
   local own recorded candidate
@@ -4250,8 +4263,8 @@ require_stack_env_matches_inventory() {
   fi
   require_ports_match_inventory 'the stack file' "${environment}" ''
 
-  # Compares the stack file with the environment that the backup recorded. PGEDGE_ETCD_MODE is ignored, because a
-  # recovery sets that variable itself. The warning omits the values, which may be passwords.
+  # Warn if the stack file's variables differ from those in the backup. Name only the variables, because their values
+  # may be passwords. Ignore PGEDGE_ETCD_MODE, because a recovery sets that variable itself.
   running=$(get_backup_metadata '.environment[] | select(test("^PGEDGE_(?!ETCD_MODE=)"))')
   if ! has_archive_files || [[ -z "${running}" ]]; then return; fi
   changed=$(grep -vxFf /dev/fd/4 4<<<"${environment}" <<<"${running}") || has_exit_status 1 || abort
@@ -4408,8 +4421,8 @@ add_stack_version() {
 die_offering_backups() {
   local problem="$1" backups="$2" file_revision="$3"
   local revision created path age best='' database="${DATA_DIR}/etcd/member/snap/db"
-  # etcd's database file is usually newer than any backup: without the write-ahead log, it lacks only the last few
-  # changes.
+  # Suggest etcd's database file, unless a backup is newer. The file is usually the newest, because it lacks only the
+  # last few changes, which are in etcd's write-ahead log.
   if [[ -n "${file_revision}" ]]; then
     info "Database file: revision ${file_revision}, intact: ${database}"
     revision="${backups%%$'\t'*}"
@@ -4457,8 +4470,8 @@ load_backup() {
   fi
 }
 
-# Exits because the backup and this machine have different CAs. The backup may still be the right one: a normal
-# installation on a new machine initializes an empty cluster with its own CA.
+# Exits with the error that the backup and this machine have different CAs. This can happen even with the right backup:
+# installing the Control Plane on a new machine initializes an empty cluster, which has a CA of its own.
 die_of_backup_ca_mismatch() {
   local stop_command
   stop_command=$(get_stop_command)
@@ -4573,7 +4586,7 @@ log_change() {
 # prints a value returns an error, and a yes/no function aborts the script. Yes/no functions check the status of every
 # command themselves, because bash disables `set -e` inside a condition.
 
-# Exits after a failed command, as `set -e` would. A subshell only exits, and its parent shell reports the failure.
+# Ends the script after a failed command, as `set -e` would. A subshell exits silently: the main shell prints the error.
 abort() {
   local status="$?"
   if ((status == 0)); then status=1; fi
@@ -4629,9 +4642,9 @@ has_exit_status() {
   ((actual == expected)) || return "${actual}"
 }
 
-# Succeeds if a program has worked, even if its answer was negative, such as "not found". Fails on a malfunction. The
-# first argument is a regular expression for the negative answers. It is matched against "STATUS OUTPUT" in lower case.
-# A system error, such as a full disk, is always a malfunction, even if the program also reports invalid input.
+# Tells a program's answer (even "not found") from a malfunction, and succeeds for an answer. The regex `no` matches the
+# failures that are answers. It is tested on the exit status, a space and the lower-case output. A system error, such as
+# a full disk, is always a malfunction, even if `no` matches too.
 has_valid_answer() {
   local no="$1" status="$2" output="$3"
   if ((status == 0)); then return 0; fi
@@ -4655,8 +4668,8 @@ is_permission_or_io_error() {
   [[ "${output,,}" =~ ${pattern} ]]
 }
 
-# Exits with the error message of a program that failed unexpectedly. Returns the status instead if the program was
-# killed, timed out or printed nothing. The partial output of such a program is not shown, because it may have secrets.
+# Reports a program's unexpected failure, and exits. If the program was killed, timed out or printed nothing, this only
+# returns the program's status. Partial output is never shown, because it may contain secrets.
 report_program_failure() {
   local command="$1" status="$2" output="$3"
   if ((status > 128 || status == 124)) || [[ -z "${output}" ]]; then return "${status}"; fi
@@ -4667,8 +4680,8 @@ report_program_failure() {
   die 1 "${command} failed: ${output:0:500} (status ${status})" 'correct the cause, then run this script again'
 }
 
-# Reports a program's failure as an error, unless the failure only means "no". The first argument is a regular
-# expression that matches "STATUS OUTPUT" for such a negative answer (see has_valid_answer).
+# Exits with an error if a program has malfunctioned. A failure that is just an answer, such as "not found", is ignored.
+# The regex `no` matches such failures: see has_valid_answer.
 report_if_malfunction() {
   local no="$1" command="$2" status="$3" output="$4"
   has_valid_answer "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
@@ -4684,7 +4697,7 @@ is_successful() {
   ((status == 0))
 }
 
-# Runs a command and prints its output. Ignores a failure if "STATUS OUTPUT" matches the regex in the first argument.
+# Runs a command and prints its output. Tolerates the failures that match the regex `no`, such as "1 .*not found".
 get_output_allowing_failure() {
   local no="$1" command=("${@:2}")
   local output status=0
@@ -4702,7 +4715,7 @@ take_lock() {
 }
 
 # == file-checks.sh
-# Checks files with programs such as openssl. If the program itself malfunctions, the file is not reported as bad.
+# Checks files with programs such as openssl, and tells a bad file apart from a malfunction of the program.
 
 is_certificate() {
   local file="$1"
@@ -4710,7 +4723,7 @@ is_certificate() {
   is_successful '^1 .*(unable to load|could not (read|find)) certificate' openssl x509 -noout -in "${file}"
 }
 
-# Runs openssl and prints its output. For a bad or missing certificate or key, prints openssl's error and succeeds.
+# Runs openssl and prints its output, including errors. A bad or missing certificate or key still counts as success.
 get_openssl_output() {
   local unreadable='unable to load|could not (read|find|open)|error loading file'
   get_output_allowing_failure "^[12] .*(${unreadable}|verification failed|does not match)" openssl "$@"
@@ -4759,9 +4772,9 @@ measure_file_system() {
 # == heartbeat.sh
 # Prints "Still working" whenever a script has printed nothing for a while, so that it does not appear to hang.
 
-# Starts the background process that prints "Still working", unless a parent script has already done so. The process is
-# started from a subshell, because a direct child, even a disowned one, could make `wait` hang. When bash misses the
-# exit of a job, it keeps waiting as long as any child is left.
+# Starts the background process that prints "Still working", unless a parent script has already done so.
+# A subshell starts it, so that it is not a child of this script. A child, even a disowned one, could make `wait` hang:
+# if bash misses the exit of a job, `wait` blocks until all children have exited.
 start_heartbeat() {
   if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then return 0; fi
   mkfifo -- "${SCRATCH}/heartbeat"
@@ -4774,8 +4787,8 @@ start_heartbeat() {
   export PLAN_HEARTBEAT_FD
 }
 
-# Kills the process that prints "Still working", and waits for it to exit. The exit is detected by /proc/PID/cwd, which
-# disappears at once. The PID itself may remain for seconds, until init reaps the process.
+# Kills the process that prints "Still working", and waits for it to exit. Watches /proc/PID/cwd, which disappears as
+# soon as the process exits. /proc/PID itself can remain for seconds, until init reaps the process.
 stop_heartbeat() {
   local deadline=$((SECONDS + 3))
   if [[ -z "${HEARTBEAT_PID:-}" ]]; then return 0; fi
@@ -4969,8 +4982,8 @@ probe_port() {
   echo "${best}"
 }
 
-# Prints `open`, `refused` or `silent` (no answer) for a port. Fails if the error is on this machine. Printing `silent`
-# would be unsafe then, because a server that has quorum would appear to be down.
+# Connects to a port, and prints `open`, `refused` or `silent` (no answer). If a fault on this machine prevents the
+# attempt, fails instead of printing `silent`. Otherwise a server that has quorum could appear to be down.
 probe_ip_address() {
   local ip_address="$1" port="$2" seconds="$3"
   local error status=0
@@ -4988,8 +5001,8 @@ probe_ip_address() {
   fi
 }
 
-# Succeeds if a connection error means that the address is unreachable. The error "Cannot assign" counts only for IPv6,
-# where it usually means that IPv6 is disabled here. For IPv4, it means that this machine has run out of ports.
+# Succeeds if a connection error means that the address is unreachable. "Cannot assign requested address" counts only
+# for IPv6, where it usually means that IPv6 is disabled here. For IPv4, it means that this machine has no free ports.
 is_unreachable_error() {
   local address="$1" error="${2,,}"
   local network='unreachable|no route|is down|timed out|reset|protocol|not supported|invalid argument'
@@ -5030,9 +5043,9 @@ http_request() {
     --max-time "$((seconds * factor))" "${resolved[@]}" "${@:2}"
 }
 
-# Succeeds if the last curl command failed because of the server, the network or a certificate. Other failures, such as
-# a full disk, say nothing about the server. A local certificate that curl cannot read also counts. That is common on a
-# new machine or after a power cut, and must not stop the scripts that join the machine to the cluster.
+# Succeeds if the last curl command failed because of the server, the network or a certificate. That includes a local
+# certificate that curl cannot read, which is common on a new machine or after a power cut, and must not stop the
+# machine from joining the cluster. Fails for other local errors, such as a full disk: they say nothing about a server.
 is_http_or_network_error() {
   local status="$?"
   case "${status}" in
@@ -5163,8 +5176,8 @@ request_prompt_for_option() {
   add_to_summary "Request: ${flag} ${suggestion}"
 }
 
-# Prints a problem and exits, so that recover.sh asks the operator for the value of a missing option. Returns instead if
-# the option was given, or if recover.sh cannot prompt. The caller must then report the problem as an error.
+# Has recover.sh ask the operator for a missing option: prints the problem, requests the prompt, and exits.
+# Does nothing if the option was given, or if recover.sh cannot prompt. The caller must then report an error itself.
 exit_to_prompt_for_option() {
   local problem="$1" flag="$2" suggestion="$3"
   if ! can_prompt_operator || [[ -n "${OPTIONS["${flag}"]:-}" ]]; then return 0; fi
@@ -5198,10 +5211,10 @@ report_error() {
 }
 
 # == processes.sh
-# Ends the background jobs when a script exits. Their subshells are ended too, because a job does not forward signals.
+# Ends a script's background jobs when it exits. Also ends their child processes, because jobs do not forward signals.
 
-# Terminates all background jobs. All their processes are suspended first. Otherwise one of them could start a new
-# process, or report the termination of another as a failure.
+# Terminates all background jobs and their child processes. Every process is suspended first. A running process could
+# otherwise start a new child, or report an error when its child is terminated.
 stop_background_jobs() {
   local running pid frozen
   local -a pids
@@ -5296,7 +5309,7 @@ add_sudo() {
 
 # == swarm/sudo.sh
 
-# Prints a pattern for the commands that manage services, which need root.
+# Prints a regex for the commands that manage services. Advice to the operator shows such commands with sudo.
 get_service_command_pattern() {
   printf '%s\n' 'systemctl |docker (config|exec|info|kill|load|login|logs|network|node|pull|rmi|secret|service|stack|swarm|tag)\b'
 }
@@ -5310,7 +5323,7 @@ get_service_command_pattern() {
 # Rule: once sudo has lost the operator's terminal, a script stops printing, and cancels any prompt. The log still gets
 # every line.
 
-# Exports the PID of sudo in PLAN_TERMINAL_RELAY. sudo is taken to be the nearest ancestor process on another terminal.
+# Exports sudo's PID as PLAN_TERMINAL_RELAY. Assumes that sudo is the nearest ancestor process with another terminal.
 find_sudo_process() {
   local pid="$$" own_terminal='' parent terminal
   if [[ -n "${PLAN_TERMINAL_RELAY:-}" || ! -t 3 ]]; then return 0; fi
@@ -5406,7 +5419,7 @@ wait_for() {
   poll_until "${limit}" "${subject}" "${@:4}" || die_suggesting_longer_wait "${limit}" "${subject}" "${way_out}"
 }
 
-# Exits with a timeout error. Suggests a longer wait with --wait-factor first, and the argument `way_out` second.
+# Exits with a timeout error that suggests --wait-factor. `way_out` says what to do if the longer wait times out too.
 die_suggesting_longer_wait() {
   local limit=$(($1 * ${WAIT_FACTOR:-1})) subject="$2" way_out="$3"
   die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" \
@@ -5463,8 +5476,8 @@ use_bundled_tools() {
   info "This copy of the bundle has no tools/${architecture}: using this host's tools"
 }
 
-# Verifies the checksums of the bundled tools. Hashing takes about a second, which would prolong the outage in phases 2
-# to 4. So a script skips the hashing if its parent, such as recover.sh, has done it and no file has changed since.
+# Verifies the checksums of the bundled tools. Skips the check if a parent script, such as recover.sh, has made it and
+# no tool has changed since. Hashing takes about a second, which would prolong the outage in each of phases 2 to 4.
 require_bundled_tool_checksums() {
   local folder="$1" architecture="$2" expected="$3"
   local files found
@@ -5560,7 +5573,7 @@ require_base_tools() {
   fi
 }
 
-# Runs a command, and fails if the program rejects one of its options.
+# Tests whether a program supports the given options, by running it with them. Fails if it reports a usage error.
 has_support_for_options() { is_successful '^[12] .*(unrecognized|unknown|invalid option|bad arg|usage)' "$@"; }
 
 # Exits unless GNU tar 1.29 or later is installed.
@@ -5574,8 +5587,8 @@ require_gnu_tar() {
   require_minimum_version 1.29 tar --version
 }
 
-# Exits if any of the programs below is BusyBox's version, which lacks options that the scripts use. This check runs
-# first, because BusyBox's errors would otherwise look like a lock conflict or a damaged file.
+# Exits if a standard program, such as flock or gzip, is BusyBox's version, which lacks options that the scripts use.
+# This check runs first, because BusyBox's errors would otherwise look like a lock conflict or a damaged file.
 require_no_busybox() {
   local busybox name path
   local -a applets=()

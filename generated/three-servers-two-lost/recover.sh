@@ -262,8 +262,8 @@ main() {
   report_old_cluster
   if is_status_only; then report_progress; fi
   warn_of_late_partition_options
-  # Run any pending promotions now. They wait for phase 4 instead if that phase has to force a new Swarm cluster, or if
-  # a saved restore plan is being applied.
+  # Run any pending promotions now, except in two cases, where phase 4 has to come first: the Swarm has lost its leader
+  # again, or --plan is applying a saved restore plan.
   if [[ "${NEEDS_FORCE_NEW_CLUSTER}" == 'no' && -z "${OPTIONS[--plan]:-}" ]]; then run_pending_promotions; fi
   while true; do
     decide
@@ -274,6 +274,7 @@ main() {
 
 # Chooses the recovery host, and fills SCRIPTS with the recovery's scripts, in order. Each entry has the form "SCRIPT
 # ROLE HOST TARGET WHEN FLAG...". ROLE is the kind of script, HOST is where it runs, and TARGET is the host it acts on.
+# WHEN is `always` or `if-needed`.
 choose_recovery_host_and_scripts() {
   local found='' step role target when path place flags host
   select_recovery_host "${found}"
@@ -309,8 +310,8 @@ require_valid_host_options() {
   done
 }
 
-# Warns if --hold-promotions or --no-partition is given too late. Phase 1 decides whether to block the promotions of
-# every database node, and saves that decision. Those options therefore have no effect once quorum is restored.
+# Warns if --hold-promotions or --no-partition is given after quorum is restored, when it has no effect. Phase 1 has by
+# then decided whether to hold every database node, and has saved that decision.
 warn_of_late_partition_options() {
   if [[ -z "${FINISHED_PHASES}" ]]; then return; fi
   if [[ -n "${OPTIONS['--hold-promotions']:-}" ]] && is_restored_data_current; then
@@ -328,9 +329,8 @@ can_reattach() {
   [[ -n "${row}" ]] && ! is_removal_requested "${host}"
 }
 
-# Opens two temporary files, and unlinks them at once so that nothing is left behind. Descriptor 8 is the summary file:
-# each script appends its results there, and recover.sh prints one summary at the end. Descriptor 7 is for the restore
-# plan.
+# Opens two temporary files. Descriptor 8 collects each script's results, which recover.sh prints as one summary at the
+# end. Descriptor 7 holds the restore plan. Both files are unlinked at once, so that nothing is left behind.
 open_summary_file() {
   local file
   file=$(mktemp /dev/shm/plan.XXXXXXXX)
@@ -353,13 +353,13 @@ cache_piped_private_key() {
 
 # ---- decide: these functions only read variables, so the same observations always lead to the same action.
 
-# This table decides the next step, both for a real run and for --status. Each row names a function in its OBSERVATION
-# column, and the first row whose function succeeds is chosen.
-# The stages follow the order of SCRIPTS, the list of the recovery's scripts. All replacement hosts join before the
+# This table chooses the next step, both for a real run and for --status. The OBSERVATION column names a function. The
+# first row whose function succeeds is chosen.
+# The rows follow the order of SCRIPTS, the list of the recovery's scripts. All replacement hosts join before the
 # databases are updated, so that each database is updated only once.
-# A script's role is its kind, such as `join`. The next step is one of:
-#   run ROLE...   run this host's next script with one of these roles, if the function succeeds for its target host
-#   hand-over     send the operator to another host, to run the script that the function has stored in ROW
+# The NEXT STEP column has one of these values. A ROLE is a kind of script, such as `join`.
+#   run ROLE...   run this host's next script with one of these roles. The function tests the script's target host
+#   hand-over     send the operator to another host. The function has set ROW to the script to run there
 #   set-up        reinstall this server's backup and monitoring timers, and continue the run
 #   any other     end the run: see the function `act`
 readonly TRANSITIONS='
@@ -393,8 +393,8 @@ readonly TRANSITIONS='
   end        find_server_to_set_up           hand-over
   end        true                            finished'
 
-# Chooses the next step from the TRANSITIONS table. Sets ACTION to that step, and ROW to its script's entry in SCRIPTS.
-# This run has already run or skipped the entries of SCRIPTS before index POSITION.
+# Chooses the next step from the TRANSITIONS table, and stores it in ACTION. If the step has a script, sets ROW to that
+# script's entry in SCRIPTS. POSITION is the index in SCRIPTS that this run has reached so far.
 decide() {
   local stage observation next_step roles
   ACTION='' ROW='' ELSEWHERE='' MUST_HAND_OVER='no'
@@ -411,8 +411,8 @@ decide() {
   if [[ "${stage} ${ACTION}" == 'clients hand-over' ]]; then record_unreplaced_hosts; fi
 }
 
-# Succeeds if the chosen next step relies on another host that might be lost for good. The operator's decisions to
-# replace or retire hosts are kept in etcd, so they are unknown while etcd cannot be read.
+# Succeeds if etcd is unreadable, and the next step depends on another host. The operator may already have decided to
+# replace or retire that host, but only etcd records such decisions.
 is_next_step_uncertain() {
   local host
   read -r _ _ host _ <<<"${ROW}"
@@ -420,9 +420,9 @@ is_next_step_uncertain() {
     && ! is_one_of "${host}" "${HOST}" "${RECOVERY_HOST}" && ! is_listed "${host:-none}" "${OLD_CLUSTER_HOSTS}"
 }
 
-# Succeeds if another server is still running the old etcd cluster. Sets ROW to the script that brings that server into
-# the restored cluster. That script has priority, because every write to the old cluster will be lost. Fails if this
-# host is in the old cluster too, so that this host runs its own script first.
+# Succeeds if another server is still running the old etcd cluster, and sets ROW to the script that moves that server
+# into the restored cluster. This is urgent, because every write to the old cluster will be lost.
+# Fails if this host is in the old cluster too, because this host should then run its own script first.
 find_old_cluster_host() {
   local host="${OLD_CLUSTER_HOSTS%% *}" role='reattach'
   [[ -n "${host}" && -z "${REQUESTS}" ]] && ! is_listed "${HOST}" "${OLD_CLUSTER_HOSTS}" || return
@@ -431,10 +431,10 @@ find_old_cluster_host() {
   [[ -n "${ROW}" ]]
 }
 
-# Finds the next script to run, among the scripts in SCRIPTS that have one of the given roles. The argument
-# `observation` names a function, which must succeed for the script's target host.
-#   A script on this host: sets ACTION to `run`, or to `skip` if the script is known to be done.
-#   A pending script on another host: stores it in ELSEWHERE. The search goes on, unless this host must wait for it.
+# Searches SCRIPTS for the next script to run. A script qualifies if it has one of the given roles, and the function
+# named in `observation` succeeds for its target host.
+#   If the script runs on this host, sets ACTION to `run`, or to `skip` if the script is known to be done.
+#   If it is pending on another host, stores it in ELSEWHERE. The search goes on, unless this host must wait for it.
 select_script() {
   local observation="$1" roles="$2"
   local index row role host subject when
@@ -447,7 +447,7 @@ select_script() {
     if ! is_listed "${role}" "${roles}" || ! "${observation}" "${subject}" "${when}" "${role}"; then continue; fi
     if [[ "${host}" == "${HOST}" ]] && ! lacks_removal_confirmation "${role}" "${subject}"; then
       if is_listed "${role}" "${FINISHED_PHASES}"; then ACTION='skip'; else ACTION='run'; fi
-      # Phase 1 validates a saved restore plan, so it runs even if only a later phase is left.
+      # With --plan, run phase 1 even if it has finished, because phase 1 validates the saved restore plan.
       if [[ "${role}" == 'prepare' && -n "${OPTIONS[--plan]:-}" ]]; then ACTION='run'; fi
       ROW="${row}" POSITION=$((index + 1))
       return
@@ -481,19 +481,19 @@ is_script_pending() {
   esac
 }
 
-# Succeeds if another host's script must be considered again, although this run has moved past it in SCRIPTS. Hosts
-# return in any order, so a host from earlier in that list may still be missing.
+# Succeeds if this run should look again at another host's script that it has already passed in SCRIPTS. Hosts return in
+# any order, so a host from earlier in that list may still be missing.
 may_revisit_earlier_script() {
   local role="$1" host="$2"
   if [[ "${role}" == 'client-swarm' ]]; then return 1; fi
   is_cluster_up && [[ "${host}" != "${HOST}" ]] && ! is_restore_phase "${role}"
 }
 
-# Succeeds if this host must wait for another host's pending script before it runs its own later scripts.
-#   Every host waits if the API is down, or if this run has already applied a script.
-#   Every host waits for phases 1 to 4 while a server is not yet a voting member.
-#   The recovery host also waits for all other scripts, unless an option requests specific work.
-#   With --yes, that last rule covers only the scripts of hosts that return with their disks.
+# Succeeds if this host must wait for a pending script on another host. It must wait in any of these cases:
+#   The API is down, or this run has already applied a script.
+#   The pending script is one of phases 1 to 4, and some server is not a voting member yet.
+#   The pending script is not a phase, this is the recovery host, and no option requests specific work. With --yes,
+#     this case applies only if the pending script brings back a host with its old disk.
 must_wait_for_other_host() {
   local role="$1" host="$2"
   if [[ -n "${LAST_APPLIED}" || "${host}" == "${HOST}" || "${IS_API_DOWN}" == 'yes' ]]; then return 0; fi
@@ -505,16 +505,16 @@ must_wait_for_other_host() {
   fi
 }
 
-# Succeeds if the script would remove hosts without the operator's explicit consent, in a run with --yes. The first
-# removal script drops the database nodes of all permanently lost hosts. So an option must confirm the removal of each.
+# Succeeds if a run with --yes is about to remove a host without the operator's confirmation. Every permanently lost
+# host needs that confirmation, because the first removal script drops the database nodes of all of them.
 lacks_removal_confirmation() {
   local role="$1" host="$2"
   [[ "${role}" == 'remove' ]] && is_unattended || return
   has_unconfirmed_removal "${OPTIONS[--also]:-}" || { is_lost_for_good "${host}" && ! is_removal_confirmed "${host}"; }
 }
 
-# Succeeds if any permanently lost host has an unconfirmed removal. --replace or --retire in this run confirms a
-# removal, and so does the inventory. The optional argument lists hosts to ignore.
+# Succeeds if the operator has yet to confirm the removal of some permanently lost host. The confirmation is --replace
+# or --retire in this run, or an inventory that declares the host destroyed. The optional argument lists hosts to skip.
 has_unconfirmed_removal() {
   local excepted="${1:-}"
   local host
@@ -548,13 +548,13 @@ find_removal_of_this_host() {
   ROW=$(find_script_row "${HOST}" remove)
 }
 
-# Succeeds if the cluster has all of its servers, and its etcd has no record of a recovery with this bundle.
+# Succeeds if every server is a voting member, and etcd shows that this bundle has made no recovery.
 is_healthy_without_recovery() { is_etcd_without_recovery && ! has_non_voting_server; }
 
 # Succeeds if etcd could be read, and has no record of a recovery with this bundle.
 is_etcd_without_recovery() { [[ -n "${RECORDS}" && "${IS_ANNOUNCED}" == 'no' ]]; }
 
-# Succeeds if --status has nothing to report, because the cluster is healthy and no recovery has been made or requested.
+# Succeeds in a --status run if the cluster is healthy, and nobody has made or requested a recovery.
 is_status_with_nothing_to_show() {
   is_status_only && is_healthy_without_recovery && [[ -z "${REQUESTS}${OPTIONS[--from]:-}" ]]
 }
@@ -568,8 +568,8 @@ has_non_voting_server() {
   return 1
 }
 
-# Succeeds if the given entry of SCRIPTS would reattach a server that is still down, and --promote is given. That option
-# tells this run not to wait for the server.
+# Succeeds if --promote lets this run skip the given entry of SCRIPTS. That is so if the entry reattaches a server that
+# is still down, because --promote means not to wait for such a server.
 is_reattach_skipped_by_promote() {
   local row="$1"
   local role host
@@ -577,9 +577,9 @@ is_reattach_skipped_by_promote() {
   [[ -n "${OPTIONS[--promote]:-}" && "${role}" == 'reattach' ]] && is_listed "${host}" "${DOWN_HOSTS}"
 }
 
-# Succeeds if phases 1 to 4, which restore quorum, may still have to run. With --quorum-intact, this always fails.
-#   On the recovery host, it otherwise succeeds, and the phases' dry runs then show whether they have work to do.
-#   On any other host, it succeeds if the API is down, or if etcd has no record of a recovery.
+# Succeeds if phases 1 to 4, which restore quorum, may still have to run. Always fails with --quorum-intact. Otherwise:
+#   On the recovery host, always succeeds. Each phase's dry run then shows whether that phase has work to do.
+#   On any other host, succeeds if the API is down, or if etcd has no record of a recovery.
 needs_quorum_restore() {
   if [[ -n "${OPTIONS['--quorum-intact']:-}" ]]; then return 1; fi
   [[ "${HOST}" == "${RECOVERY_HOST}" ]] || ! is_cluster_up || is_etcd_without_recovery
@@ -594,12 +594,14 @@ is_returning_with_disk() {
   [[ "${host}" == "${HOST}" || "${when}" == 'always' ]] || is_listed "${host}" "${OPTIONS[--reattach]:-}"
 }
 
+# Succeeds if a host needs the removal script. The argument `when` is "always" if the inventory expects a removal.
 is_host_to_be_removed() {
   local host="$1" when="$2"
   [[ "${when}" == 'always' ]] || is_lost_for_good "${host}" || is_replacement_machine "${host}" \
     || is_listed "${host}" "${OPTIONS[--reattach]:-}"
 }
 
+# Succeeds if a host needs to join as a new host. The argument `when` is "always" if the inventory expects that.
 is_joining_as_new_host() {
   local host="$1" when="$2"
   if is_lost_for_good "${host}"; then return 1; fi
@@ -614,7 +616,8 @@ is_still_joining() { [[ "$1" == "${HOST}" && "${IS_JOIN_UNFINISHED}" == 'yes' ]]
 # Succeeds if this run should now install the backup and monitoring timers on a server other than the recovery host.
 can_set_up_joined_server() { [[ "${HOST}" != "${RECOVERY_HOST}" ]] && can_set_up_this_server; }
 
-# The recovery host gets its backup and monitoring timers last, so that its first backup does not delay the recovery.
+# Succeeds if the recovery host should now install its backup and monitoring timers. It waits until no script is pending
+# on another host, so that its first backup does not delay the recovery.
 can_set_up_recovery_host() { [[ -z "${ELSEWHERE}" ]] && can_set_up_this_server; }
 
 # Succeeds if this server lacks its backup and monitoring timers, and this run has not tried to install them yet.
@@ -639,8 +642,8 @@ is_script_needed_by_client() {
   esac
 }
 
-# Succeeds if this run has joined a client host, and another client host is still waiting to be replaced. Client hosts
-# are joined from the recovery host, so the recovery host has to send the operator to each of them in turn.
+# Succeeds if this run has just added a client host to the cluster, and another client host still needs replacing. The
+# recovery host adds the client hosts, so it has to send the operator to each of them in turn.
 find_next_unreplaced_client() {
   local role
   [[ -n "${OPTIONS[--join]:-}" && -n "${LAST_APPLIED}" && -z "${ELSEWHERE}" ]] && find_host_to_replace || return
@@ -648,11 +651,11 @@ find_next_unreplaced_client() {
   is_one_of "${role}" client-clear client-join
 }
 
-# Succeeds if a client host has a quarantined Postgres instance. Sets ROW to that host's promote script, because the
-# instance's WAL can only be checked there.
-# An instance may have to stay quarantined, and must not block verification forever. So the function fails:
-#   on a server, until this run has changed something;
-#   on a client host, until that host's own instances have rejoined.
+# Succeeds if the operator should go to a client host that has a quarantined Postgres instance. Sets ROW to the promote
+# script on that host, because only that host can check the instance's WAL.
+# An instance may have to stay quarantined, and must not block verification forever. So the function fails if:
+#   this host is a server, and this run has not changed anything yet;
+#   this host is a client host that still has a quarantined instance itself.
 find_quarantined_client() {
   local host
   if is_listed "${HOST}" "${WAITING_CLIENTS}" || find_pending_script_elsewhere; then return 1; fi
@@ -666,9 +669,8 @@ find_quarantined_client() {
   return 1
 }
 
-# Succeeds if the hosts have passed verification and a server still has to be replaced. The new server should join
-# without waiting for the databases. A broken database may take hours to repair, and etcd must not stay short of voting
-# members for that long.
+# Succeeds if the hosts have passed verification, and a server still has to be replaced. The state of the databases is
+# ignored: a broken database may take hours to repair, and etcd must not lack a voting member for that long.
 find_unreplaced_server() {
   local role
   [[ "${INCIDENT}" != open* ]] && find_host_to_replace || return
@@ -676,16 +678,16 @@ find_unreplaced_server() {
   [[ "${role}" == 'join' ]]
 }
 
-# For --status only: succeeds if a server still has to be replaced, and the hosts have passed verification but the
-# databases have not. A real run instead retries the databases first, and names that server only if they still fail.
+# Lets --status name a server that still has to be replaced, when the hosts have passed verification but the databases
+# have not. Always fails in a real run, which first retries the databases, and names the server only if they fail again.
 find_missing_server_for_status() { is_status_only && [[ "${INCIDENT}" == checked* ]] && find_unreplaced_server; }
 
 # Succeeds if a replaced host may still lack the database instances that it had before.
 needs_instances_re_added() { [[ "${LACKS_INSTANCES}" != 'no' ]]; }
 
-# Succeeds if every database node has a primary, as far as the holds show. Databases in --skip-verification are ignored.
-# Verification is pointless while a node is held: it would take minutes, restart the servers, and report the node as
-# broken. So the operator should decide about the held node first.
+# Succeeds if no database node is held, apart from those of databases in --skip-verification. A held node has no
+# primary, so the operator should decide about it before verification. Otherwise verification would take minutes,
+# restart the servers, and only report that node as broken.
 has_every_primary() {
   local scope
   for scope in ${HELD_SCOPES}; do
@@ -693,24 +695,25 @@ has_every_primary() {
   done
 }
 
-# Succeeds if a database node's promotion is on hold, and no script is left that might give the node a primary.
+# Succeeds if the operator has to choose a primary: a database node is held, and no remaining script could promote one.
 must_operator_choose_primary() { [[ -n "${HELD_SCOPES}" && -z "${ELSEWHERE}${POSTPONED}" ]]; }
 
+# Succeeds if the API or etcd could not be read, unless a script is pending on another host.
 is_cluster_unreadable() { [[ -z "${ELSEWHERE}" ]] && { ! is_cluster_up || [[ "${UNRESTORED}" == '?' ]]; }; }
 
-# Succeeds if another host has a pending script, and sets ROW to it. Ignores the final steps: re-add, verify and
-# clients.
+# Succeeds if another host has a pending script, and sets ROW to that script. The scripts that finish a recovery do not
+# count. Their roles are `re-add`, `verify` and `clients`.
 find_pending_script_elsewhere() {
   local role
   read -r _ role _ <<<"${ELSEWHERE}"
   ! is_one_of "${role}" '' re-add verify clients && ROW="${ELSEWHERE}"
 }
 
-# Succeeds if the recovery has not been verified yet, and sets ROW to the recovery host's pending script. After a
-# removal, the cluster is verified first. Only then is the operator asked for a replacement machine.
+# Succeeds if verification is still due, and sets ROW to the recovery host's pending script. This row of TRANSITIONS
+# makes the operator verify the cluster after a removal, before being asked for a replacement machine.
 find_pending_verification() { [[ "${INCIDENT}" == open* ]] && find_script_on_recovery_host; }
 
-# Succeeds if the re-add script has refused to proceed in this run. Some database instances are then still missing.
+# Succeeds if the script that re-adds database instances has refused to proceed in this run, so some are still missing.
 is_re_add_postponed() { [[ -n "${POSTPONED}" ]]; }
 
 # Succeeds if a removed host still needs a new machine, and sets ROW to the next script for that machine.
@@ -723,16 +726,17 @@ find_host_to_replace() {
   ROW=$(find_script_row "${host}" join "${role}") || abort
 }
 
-# Succeeds if a script is still pending on another host, and sets ROW to that script. The other host is always the
-# recovery host, because earlier rows of TRANSITIONS have handled all other hosts.
+# Succeeds if a script is still pending on the recovery host, and sets ROW to that script. There is no need to test the
+# host in ELSEWHERE, because earlier rows of TRANSITIONS have handled all other hosts.
 find_script_on_recovery_host() { [[ -n "${ELSEWHERE}" ]] && ROW="${ELSEWHERE}"; }
 
 # Succeeds if --database limits this run to some of the databases.
 has_database_filter() { [[ -n "${OPTIONS[--database]:-}" ]]; }
 
+# Succeeds if any database is still waiting to be restored.
 has_unrestored_databases() { [[ -n "${UNRESTORED}" ]]; }
 
-# Adds the unrestored databases and the unreplaced hosts to the summary's "Left to do" line.
+# Adds two things to the summary's "Left to do" line: databases that await a restore, and hosts that await a machine.
 record_remaining_work() {
   local database
   if [[ -z "${ELSEWHERE}" ]]; then
@@ -876,20 +880,20 @@ run_script_row() {
     run_script "${script}" "${role}" "${flags}"
   fi
   if [[ "${script}" != "${POSTPONED}" ]]; then FINISHED+=("${script}"); fi
-  # If the API did not answer earlier, it may just have been busy, so ask it again.
+  # If the cluster seemed to be down, check again. Its API may only have been too busy to answer.
   if ! is_cluster_up && ! is_one_of "${role}" prepare restore rewrite; then observe_cluster; fi
   if [[ "${LAST_APPLIED}" != "${script}" ]]; then return; fi
-  # Run the promote script again if its result may now differ. There are two such cases:
-  #   Phase 4 or the reattach script has run the promote script, but without the operator's decisions from this run.
-  #   Client hosts have just started, and may have brought back an instance that a held node is waiting for.
+  # Run the promote script again if it may now be able to promote more. There are two such cases:
+  # - Phase 4 or the reattach script has just run it, but did not pass on decisions such as --promote.
+  # - Client hosts have just started. One of them may have an instance that a held node is waiting for.
   if [[ "${role}" == 'clients' ]] || [[ "${role}" == 'start' && -n "${OPTIONS[--promote]:-}" ]] \
     || [[ "${role}" == 'reattach' && -n "${OPTIONS[--promote]:-}${LOST_HOST_ACTION_OF[*]}" ]]; then
     run_pending_promotions
   fi
 }
 
-# Runs the promote script if it has work: a database node's promotion is on hold, or an instance on this host is waiting
-# to rejoin or has been dropped.
+# Runs the promote script if it has something to do. It is needed for a held database node, and for an instance on this
+# host that is waiting to rejoin its node or has been dropped.
 run_pending_promotions() {
   local work
   # Warn if etcdctl is missing on a client host. This may be the only step there that needs etcdctl, so no other script
@@ -914,7 +918,8 @@ run_re_add_script() {
   fi
 }
 
-# Dry-runs a script, asks the operator to confirm its effects, and applies it. A confirmed script needs no dry run.
+# Dry-runs a script, asks the operator to confirm its effects, and applies it. Skips the dry run and the question with
+# --yes, and for the phases that were confirmed together with an earlier phase.
 run_script() {
   local script="$1" role="$2" flags="$3"
   local log_before log_after status=0
@@ -958,7 +963,7 @@ run_script() {
   if ((status != 0)) && ! is_failure_tolerated "${role}" "${status}"; then
     handle_script_failure "${status}" "${script}" "${role}" "${flags}"
   fi
-  # A saved restore plan has its own decisions about lost hosts, which phase 1 has just stored.
+  # With --plan, phase 1 has just stored the restore plan's decisions about lost hosts. Load them for the later steps.
   if [[ "${role}" == 'prepare' && -n "${OPTIONS[--plan]:-}" ]]; then load_saved_host_decisions; fi
   log_after=$(get_log_size)
   if [[ "${log_after}" == "${log_before}" || "${role}" == 'promote' ]]; then return; fi
@@ -977,8 +982,9 @@ start_script() {
   bash "${script}" "${arguments[@]}" "${passed[@]}" >&2 9<<<"${IDENTITY}"
 }
 
-# Prints the options to pass to a script, one word per line. --also and --retire list lost hosts, including those
-# declared lost in earlier runs. A database has to drop all of its lost hosts in one update.
+# Prints the options to pass to a script, one word per line. The value of --also is every host to be replaced or
+# retired, and the value of --retire is every host to be retired. Both include the decisions of earlier runs, because a
+# database has to drop all of its lost hosts in one update.
 list_passed_options() {
   local script="$1" mode="$2"
   local flag hosts
@@ -999,8 +1005,8 @@ list_passed_options() {
   done
 }
 
-# Prints the value of --moved for a script. A client host's own scripts do not know the other client hosts, so those
-# hosts' addresses are left out.
+# Prints the HOST=ADDRESS pairs to pass to a script in --moved. For a script in a client host's folder, leaves out the
+# other client hosts, because that script does not know them.
 list_moves_for_script() {
   local script="$1" moves="${OPTIONS[--moved]:-}"
   local move
@@ -1034,9 +1040,9 @@ get_log_size() {
   if [[ -e "${log}" ]]; then get_file_size "${log}"; else echo none; fi
 }
 
-# Handles a failed script. If the script lacks an input, asks the operator for it and retries. Otherwise ends the run
-# with advice. The exception is a refusal by the re-add script, usually because applications must first pause their
-# writes. The run then continues, so that the cluster is verified and backups resume.
+# Handles a failed script. If the script lacks an input, asks the operator for it and retries. If the re-add script has
+# refused to run, carries on, so that the cluster is still verified and backups resume. Such a refusal usually means
+# that applications must first pause their writes. After any other failure, ends the run with advice.
 handle_script_failure() {
   local status="$1" script="$2" role="$3" flags="$4"
   local unread
@@ -1070,16 +1076,16 @@ handle_script_failure() {
   finish "${status}" stopped "${script} stopped. Follow its advice, then run recover.sh again." "${script}" "${HOST}"
 }
 
-# Sends the operator to a server that is still down. Called when a database node has no primary despite --promote. The
-# node may have no reachable instance, and then one of its hosts has to come back first.
+# Tells the operator to bring back a server that is still down. Called when --promote has failed to give a database node
+# a primary. All of the node's instances may be unreachable, so one of their hosts may have to return first.
 refer_to_host_of_held_node() {
   ACTION='skip'
   while [[ "${ACTION}" == 'skip' ]]; do decide; done
   if [[ "${ACTION}" == 'hand-over' ]] && is_reattach_skipped_by_promote "${ROW}"; then continue_on_other_host "${ROW}" 75; fi
 }
 
-# Sends the operator to a server that still has to be replaced, if there is one. Called when a database update or
-# verification has failed. Such a failure must not keep etcd short of voting members.
+# Tells the operator to continue on a server that still has to be replaced, if there is one. Called after a database
+# update or verification has failed. etcd needs its voting members back, so the server must join despite that failure.
 refer_to_unreplaced_server() {
   local status="$1"
   if ! find_unreplaced_server; then return 0; fi
@@ -1089,8 +1095,8 @@ refer_to_unreplaced_server() {
   continue_on_other_host "${ROW}" "${status}"
 }
 
-# Resumes the earlier recovery if the restored cluster has just regained quorum, for example after a server's reboot.
-# Called when phase 1 has refused to begin a new recovery, since regained quorum may be the reason.
+# Continues the earlier recovery instead of beginning a new one, if the restored cluster has quorum again. Called after
+# phase 1 has refused to run. One cause of a refusal is that quorum has just returned, as after a server's reboot.
 resume_earlier_recovery() {
   observe_cluster
   observe_this_host
@@ -1119,9 +1125,9 @@ confirm_script() {
   if [[ -n "${OPTIONS['--save-plan']:-}" && "${IS_PLAN_SHOWN}" == 'yes' ]]; then finish_with_saved_plan; fi
   if [[ -n "${OPTIONS['--save-plan']:-}" ]]; then finish 3 here "Next: ${script}, here on ${HOST}, run: bash recover.sh" "${script}"; fi
   if [[ ! -t 0 ]]; then die 64 "cannot ask whether to apply ${script}" 'run recover.sh in a terminal, or add --yes'; fi
-  # Skip the prompt for a removal or a promotion that has no new effects. There are two such cases:
-  #   The prompt for the first lost host's removal has already named all lost hosts.
-  #   The promote script only has to clean up after a promotion on another host.
+  # A removal or a promotion is applied without a prompt if its effects are already confirmed. That happens when:
+  #   - several hosts are removed, because the prompt for the first removal has named them all
+  #   - another host has made the promotion, so the promote script only has to clean up
   if ! is_one_of "${role}" remove promote || has_unconfirmed_effects "${role}"; then
     if is_one_of "${role}" prepare remove; then show_equivalent_command "${TYPED_OPTIONS[@]}"; fi
     show_effects false
@@ -1157,7 +1163,7 @@ has_unconfirmed_effects() {
   return 1
 }
 
-# Prints "What happens": the effects that the last dry run has reported. If the argument is `true`, none is left out.
+# Prints "What happens": the effects that the last dry run has reported. A long list is shortened unless `all` is true.
 show_effects() {
   local all="$1"
   local irreversible
@@ -1223,8 +1229,8 @@ show_changes_of_phases_2_to_4() {
 
 # ---- restore plan: these functions show the restore plan to the operator, and pass exactly that plan to phase 1.
 
-# Exits unless --save-plan and --plan are used on the recovery host, and without conflicting options. A saved restore
-# plan already contains every decision, so no option may change one.
+# Exits unless --save-plan and --plan are used correctly. Both work only on the recovery host. --plan also rules out the
+# options that make decisions, such as --replace, because a saved restore plan already contains every decision.
 require_valid_plan_options() {
   local given
   if [[ -z "${OPTIONS['--save-plan']:-}${OPTIONS[--plan]:-}" ]]; then return 0; fi
@@ -1296,9 +1302,9 @@ finish_with_saved_plan() {
 
 # ---- observe: these functions read this host and the cluster, and change nothing.
 
-# Sets FINISHED_PHASES to the names of the finished phases, so that their dry runs can be skipped. The list stays empty
-# unless the restored cluster is up.
-# Sets --quorum-intact if a host is being replaced in a cluster that has kept its quorum.
+# Finds out how far the recovery has come on this host. If the restored cluster is up, sets FINISHED_PHASES to the names
+# of the finished phases, so that their dry runs can be skipped.
+# Turns on the option --quorum-intact if a host is being replaced in a cluster that has kept its quorum.
 # Sets NEEDS_FORCE_NEW_CLUSTER if the Swarm has lost its leader since phase 4.
 observe_this_host() {
   FINISHED_PHASES='' NEEDS_FORCE_NEW_CLUSTER='no'
@@ -1318,9 +1324,8 @@ observe_this_host() {
   fi
 }
 
-# Sets IS_JOIN_UNFINISHED if this machine has joined as a new server, but the join script has not finished. Only the
-# join script's marker file can show that. To the cluster, the machine looks like a server that has returned with its
-# disk.
+# Sets IS_JOIN_UNFINISHED if this machine has joined as a new server, but the join script has not finished. This reads
+# the join script's marker file. The cluster cannot tell such a machine from a server that has returned with its disk.
 observe_unfinished_join() {
   local RUN_DIR
   IS_JOIN_UNFINISHED='no'
@@ -1341,7 +1346,7 @@ locate_recovery_directory() (
   echo "${PWD}/${RUN_DIR}"
 )
 
-# Succeeds if this run may be replacing, retiring or reattaching a host in a cluster that never lost quorum.
+# Succeeds if the cluster may never have lost quorum, and the operator only wants to replace, retire or reattach a host.
 may_have_kept_quorum() {
   if [[ -n "${OPTIONS[--fenced]:-}${OPTIONS[--from]:-}" ]]; then return 1; fi
   if is_recovery_in_state quorum-intact; then return 0; fi
@@ -1403,9 +1408,8 @@ observe_cluster() {
   if [[ "${LACKS_INSTANCES}" == 'no' ]] && may_need_instances_re_added; then LACKS_INSTANCES='maybe'; fi
 }
 
-# Succeeds if the recovery host's API is down. Without quorum, a request to the API hangs instead of failing, and every
-# delay keeps the databases read-only for longer. So this function asks etcd whether it has a leader, which etcd answers
-# at once.
+# Succeeds if the recovery host's API is down. To find out quickly, this asks etcd whether it has a leader. A request to
+# the API itself would hang without quorum, and every delay keeps the databases read-only for longer.
 is_api_down() {
   local state
   if ! is_listening "${RECOVERY_API}" 1.3; then return 0; fi
@@ -1453,8 +1457,8 @@ list_clients_ready_to_join() {
   done
 }
 
-# Prints the servers that are down but are still voting members, and so only need to be started. Prints nothing at all
-# if any registered server is not a voting member, because such a server needs a script to rejoin.
+# Prints the servers that only need to be started: those that are down, but are still voting members. If any registered
+# server has lost its membership, prints nothing, because that server needs a script to rejoin.
 list_absent_voters() {
   local lost="$1"
   local host absent=''
@@ -1466,9 +1470,8 @@ list_absent_voters() {
   echo "${absent}"
 }
 
-# Succeeds if the re-add script may have work to do, although etcd lists none. That script gives replaced hosts their
-# database instances back. For example, etcd does not list the recovery host's own lost instances, or work that an
-# option requests.
+# Succeeds if the re-add script may have work that etcd does not list. That script gives replaced hosts their database
+# instances back. Examples of unlisted work are the recovery host's own lost instances, and a request such as --rebuild.
 may_need_instances_re_added() {
   if [[ "${HOST}" != "${RECOVERY_HOST}" ]]; then return 1; fi
   [[ -z "${RECORDS}" || -n "${OPTIONS['--writes-paused']:-}${OPTIONS[--database]:-}${OPTIONS[--rebuild]:-}" ]] \
@@ -1518,7 +1521,7 @@ get_saved_host_decisions() (
   format_lost_host_decisions
 )
 
-# Prints the decisions to replace or retire hosts that are still missing, including this run's unsaved changes.
+# Prints the current decision (replace or retire) about each host that is still missing, even if it is not saved yet.
 get_current_host_decisions() (
   drop_outdated_host_decisions || return
   format_lost_host_decisions
@@ -1540,10 +1543,10 @@ update_lost_host_decisions() {
 
 # Deletes the saved decision to replace or retire a host, if the host is back or the operator now expects it to return.
 # No confirmation is needed, because waiting for a host loses nothing.
-# This must happen before the next script runs. That script may refuse and end the run. It may also rely on the old
-# decision, and promote an instance without waiting for the host.
-# This runs on every host, because a client host can return without running any script itself. If the decision stayed,
-# that client host would count as permanently lost at its next reboot.
+# Call this before the next script runs. That script could end the run with the old decision still saved. It could also
+# act on the old decision, and promote an instance without waiting for the host.
+# Any host may delete a decision, because a client host can come back without running a script of its own. If the
+# decision about that client host stayed, its next reboot would make it count as permanently lost.
 delete_withdrawn_host_decisions() {
   local withdrawn host LOG_FILE="${DATA_DIR_OF["${HOST}"]}/plan-recovery/log" LOG_NAME="recover@${HOST}"
   if is_status_only; then return 0; fi
@@ -1582,8 +1585,8 @@ list_hosts_by_decision() {
   done | sort -V | paste -sd ,
 }
 
-# Prints the --retire and --replace options that confirm the pending removals. They name each host that the operator has
-# declared permanently lost, unless the host has already been removed.
+# Prints the --retire and --replace options with which the operator confirms the removal of hosts. The options name
+# each host that has been declared permanently lost, and has not been removed yet.
 get_removal_options() (
   local host decision hosts
   for host in "${!LOST_HOST_ACTION_OF[@]}"; do
@@ -1595,9 +1598,9 @@ get_removal_options() (
   done
 )
 
-# Asks the operator to confirm a changed decision to replace, retire or wait for a lost host, and saves the decision.
-# This is skipped before phases 1 to 4 and before a removal. The prompts of those scripts name the lost hosts anyway,
-# and run_script then saves the decisions.
+# If the decision about a lost host has changed, asks the operator to confirm the change, and saves it.
+# Does nothing if the next script is one of phases 1 to 4, or a removal. Those scripts name the lost hosts in their own
+# confirmation prompt, and run_script saves the decisions after that prompt.
 confirm_changed_decisions() {
   local role saved host
   read -r _ role _ <<<"${ROW}"
@@ -1617,8 +1620,8 @@ confirm_changed_decisions() {
   save_changed_decisions
 }
 
-# Succeeds if a recovery is in progress, and this run has changed a decision about a lost host. Only the recovery host
-# saves decisions.
+# Succeeds if this run has changed a decision about a lost host, and has yet to save it. Fails on any host but the
+# recovery host, and while no recovery is in progress, because no decision is saved then.
 has_unsaved_decisions() {
   local saved current
   if [[ "${HOST}" != "${RECOVERY_HOST}" ]] || is_status_only; then return 1; fi
@@ -1738,8 +1741,8 @@ ask_about_fencing() {
 
 # ---- set-up: these functions give a new server the backups and monitoring that the old one had.
 
-# Sets SERVERS_TO_SET_UP to the servers that lack their backup and monitoring timers, and SET_UP_STATE to what etcd says
-# about this host's timers. The argument has HOST=STATE for each server.
+# Sets SERVERS_TO_SET_UP to the servers that lack their backup and monitoring timers. The argument lists the state of
+# each server's timers as recorded in etcd, such as host-2=pending. Sets SET_UP_STATE to this host's entry.
 observe_missing_timers() {
   local states="$1"
   local entry host
@@ -1760,7 +1763,7 @@ set_up_this_server() {
   IS_SET_UP_TRIED='yes'
   run_script "${script}" install-timer --host
   if is_this_host_missing_timers; then
-    info "Correct the problem above, then run bash recover.sh on ${HOST} again. To do without its timers instead: bash ${PWD@Q}/${script} --host ${HOST} --apply --remove"
+    info "Correct the problem above, then run bash recover.sh on ${HOST} again. If this host should have no backup and monitoring timers, run instead: bash ${PWD@Q}/${script} --host ${HOST} --apply --remove"
   else
     COMPLETED_STEPS+=("set up its backups and monitoring")
     add_to_summary "Reminder: to rehearse a recovery from the new backup now, and not within a week, run on ${HOST}: bash set-up.sh --apply"
@@ -1768,7 +1771,7 @@ set_up_this_server() {
 }
 
 # Reminds the operator to set up backups on a replacement machine, if etcd has no record of this server's timers.
-# recover.sh does not install timers in that case, because the old machine may have used cron or taken no backups.
+# Without that record, the old machine may have used cron or taken no backups, so recover.sh installs no timers itself.
 remind_to_set_up_new_machine() {
   if [[ -z "${RECORDS}" || -n "${SET_UP_STATE}" ]] || has_backup_timer; then return 0; fi
   if has_any_file "${DATA_DIR_OF["${HOST}"]}"/plan-recovery/*-*/{joining,new-machine}; then
@@ -1839,8 +1842,8 @@ advise_on_damaged_credentials() {
   fi
 }
 
-# Succeeds if an unattended run could do nothing, because another host has to go first. The run then exits with an
-# error, so that automation knows to retry.
+# Succeeds if this run is unattended and has done nothing, because a step on another host must come first. The caller
+# then exits with an error, so that automation knows to retry.
 is_unattended_run_blocked() {
   is_unattended && [[ "${MUST_HAND_OVER}" == 'yes' && -z "${LAST_APPLIED}${REQUESTS}" ]] \
     && ! is_replacement_machine "${HOST}"
@@ -1893,9 +1896,9 @@ report_absent_clients() {
   if [[ -n "${absent}" ]]; then info "Power these client hosts on now, unless they are lost for good: ${absent//$'\n'/, }"; fi
 }
 
-# Prints the --moved option for the command that the operator is to run on the next host. The cluster cannot tell that
-# host the new address of the recovery host or of a client host. So the option carries those addresses from host to
-# host. A client host's address is carried only as far as the recovery host.
+# Prints the --moved option for the operator's command on the next host. The option passes on the new addresses that the
+# next host cannot learn from the cluster. The recovery host's new address goes to every host. A client host's new
+# address is passed on only until it has reached the recovery host.
 get_moved_option() {
   local next_host="$1"
   local host moves=''
@@ -2051,8 +2054,8 @@ finish() {
   local status="$1" state="$2" text="$3" next_script="${4:-}" next_host="${5:-${HOST}}"
   local undecided left moved statuses repairs='{}'
   undecided=$(get_databases_awaiting_decision "${INCIDENT:-}")
-  # Exit with status 3 if the operator still has to decide about a database here, even if the next step is on another
-  # host.
+  # Exit with status 3 instead of 0 while a database awaits the operator's decision on the recovery host. This applies
+  # even if the next step is on another host.
   if [[ -n "${undecided}" && "${status} ${HOST}" == "0 ${RECOVERY_HOST}" ]]; then
     status=3
     LEFT+=("your decision on ${undecided}")
@@ -2107,8 +2110,8 @@ report_progress() {
 
 join_lines() { paste -sd ';' | sed 's/;/; /g'; }
 
-# Prints progress through phases 1 to 3 while quorum is being restored. Prints nothing if the cluster has gone down
-# again after phase 4, because all phases then have to run again.
+# Prints a line for each of phases 1 to 3 that has finished, while quorum is being restored. If the cluster has gone
+# down again after phase 4, prints nothing, because all phases then have to run again.
 list_finished_phases() {
   local role phase=0
   if ! is_restoring_etcd; then return 0; fi
@@ -2299,10 +2302,10 @@ list_missing_files() {
 # State in plan-recovery/, on disk or in etcd: addresses
 
 # == new-addresses.sh
-# A host has "moved" if its IP address differs from the inventory's. Each script first writes the new addresses into its
-# variables, so that other functions need not handle moves.
+# A host has "moved" if its IP address differs from the inventory's. Each script begins by putting the new addresses
+# into its address variables. The rest of the script can then ignore moves.
 #
-# A script learns of moves from --address and --moved, from the API's list of hosts, and from plan-recovery/addresses.
+# A script learns of moves from --address, --moved, the API's list of hosts, and the file plan-recovery/addresses.
 # Each script saves the known moves in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
 
 # Updates the address variables of hosts whose IP address has changed. Reads the file plan-recovery/addresses, and then
@@ -2314,7 +2317,7 @@ load_new_addresses() {
   for directory in "$@"; do
     if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
     while read -r host former address; do
-      # Skip a saved move if the inventory lacks the former address, because the bundle was then compiled after it.
+      # Apply a saved move only if the inventory still has the old address. Otherwise the bundle is newer than the move.
       if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then set_host_address "${host}" "${address}"; fi
     done <"${directory}/plan-recovery/addresses"
     break
@@ -2341,8 +2344,8 @@ require_valid_new_address() {
   elif ! is_same_ip_version "${address}" "${known%% *}"; then
     die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
   fi
-  # The new address must not belong to another machine. Hosts that shared an address are on the same machine, so they
-  # may move to the same new address.
+  # Reject an address of another machine. Two hosts with the same old address run on one machine, so they may share the
+  # new address too.
   machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
   for other in "${!ADDRESSES_OF[@]}"; do
     other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
@@ -2370,8 +2373,8 @@ set_host_address() {
   if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
 }
 
-# Detects other servers whose IP address has changed, from the API's list of hosts. An unhealthy server is skipped if
-# its new address is already known, because the API may still list the old address.
+# Updates the addresses of the other servers that have moved, using the API's list of hosts. For an unhealthy server,
+# the API may still list the old address, so a move that is already known takes precedence.
 detect_new_server_addresses() {
   local host_states="$1"
   local host state addresses known
@@ -2383,8 +2386,8 @@ detect_new_server_addresses() {
   done <<<"${host_states}"
 }
 
-# Succeeds if all addresses that a host reports are IP addresses, and are new to the scripts. A host with a DNS name
-# never counts as moved, because its name still finds it after its IP address has changed.
+# Succeeds if a host reports only IP addresses, and none of them is in the list `known`. Fails for a host that uses a
+# DNS name, because the name stays valid when the IP address changes.
 are_new_addresses() {
   local addresses="$1" known="$2"
   local address
@@ -2402,8 +2405,8 @@ has_moved() {
   [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
 }
 
-# Succeeds if this host has moved, or --address was given. Its certificates and configuration may then have an old IP
-# address. --address counts even if it matches the inventory, because the inventory may be newer than those files.
+# Succeeds if this host's certificates and configuration may have an old IP address: the host has moved, or --address is
+# given. --address counts even if it matches the inventory, because the inventory may be newer than those files.
 has_own_address_changed() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
 
 # Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host whose IP address differs from the one in the inventory.
@@ -2544,8 +2547,8 @@ print_nat_advice() {
 # script in a host's own folder has that host's values compiled in.) These functions only pick hosts from the inventory.
 # The preflight checks then verify the choice.
 
-# Sets RECOVERY_HOST from the option --recovery-host. Without that option, uses the inventory's recovery host if there
-# is only one, and otherwise the argument.
+# Sets RECOVERY_HOST to the first of these that exists: the option --recovery-host, the only recovery host that the
+# inventory allows, or this function's argument.
 select_recovery_host() {
   local host="${1:-}"
   if ((${#RECOVERY_HOSTS[@]} == 1)); then host="${RECOVERY_HOSTS[0]}"; fi
@@ -2656,8 +2659,8 @@ list_unreachable_hosts() {
 }
 
 # Asks whether each unreachable host will return, be replaced, or be retired (removed without a replacement). Skips
-# hosts that the inventory declares destroyed. That declaration applies only to a loss of quorum, so while there is
-# quorum, a voting member is never skipped.
+# hosts that the inventory declares destroyed. While the cluster has quorum, still asks about every voting member,
+# because the inventory's declaration applies only to a loss of quorum.
 ask_about_lost_hosts() {
   local silent="$1" reattachable="$2" voters="${3:-}"
   local host decision earlier groups group hosts answers answer
@@ -2753,8 +2756,8 @@ get_restore_plan_field() {
   jq -Rsrc "fromjson? | objects | ${filter} | values" "${RUN_DIR}/restore-plan.json"
 }
 
-# Succeeds if the restored etcd data cannot have missed a failover, and so names the current primaries. The answer comes
-# from the restore plan. Earlier releases had no restore plan, so their marker file `current` is read too.
+# Succeeds if the restored etcd data is known to name the current primaries, with no failover since. The restore plan
+# records that answer. Earlier releases had no restore plan, and recorded it in the marker file `current`.
 is_restored_data_current() {
   local rule
   rule=$(get_restore_plan_field .promotion.rule) || abort
@@ -2899,7 +2902,7 @@ probe_server() {
   echo unreachable
 }
 
-# Prints the state of a server that has an open port, in the format of probe_server.
+# Does the work of probe_server for one address with an open port: prints the server's state, such as `serving`.
 probe_server_at_urls() {
   local api_url="$1" client_url="$2" peer_url="$3"
   local has_leader api_state='silent' voters revision
@@ -2918,7 +2921,7 @@ probe_server_at_urls() {
   fi
 }
 
-# Prints a server's name, followed by its state from probe_server.
+# Probes a server, and prints its name and state on one line, such as `host-2 serving`.
 describe_server() {
   local seconds="$1" host="$2"
   printf '%s ' "${host}"
@@ -3051,8 +3054,8 @@ has_replacement_swarm_node() {
   [[ -n "${pinned}" && "${state}" == 'ready as '* && "${state##* }" != "${pinned}" ]]
 }
 
-# Prints a phrase for an error message if a host's old Swarm node is ready, which shows that its original machine is up.
-# Fails if the node is not ready.
+# Succeeds if the Swarm lists a host's old node as ready, which shows that the host's original machine is up. Prints
+# that evidence as a phrase for an error message.
 describe_if_swarm_node_ready() {
   local host="$1"
   local state
@@ -3110,10 +3113,10 @@ probe_swarm_leader() {
 
 die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
 
-# Prints one JSON object with this bundle's etcd keys, Patroni's keys and the Control Plane's instances, or exits. All
-# are read at the same etcd revision. Any arguments are further key prefixes to read. See jq_decode_records. Looking up
-# the Control Plane's key prefix takes another etcd login. So the first attempt assumes KEY_ROOT, which is usually
-# empty, and the prefix is looked up only if that attempt fails.
+# Prints the databases' state in etcd as one JSON object (see jq_decode_records), or exits. It has the recovery's keys,
+# Patroni's keys and the Control Plane's instances, all at one revision. Arguments are further key prefixes to read.
+# The first attempt assumes that the Control Plane's keys begin with KEY_ROOT, which is usually empty. Their real prefix
+# is looked up only if that attempt fails, because the lookup costs another etcd login.
 # shellcheck disable=SC2120  # most callers need no further prefix
 read_etcd_database_state() {
   local records root
@@ -3208,8 +3211,8 @@ jq_decode_records() {
       + ([("accepted baselines cleared holds losses promotions quarantine removed repairs restore retired schemas",
           "set-up timelines verdicts" | . / " ")[]
         as $folder | {($folder): below("plan-recovery/\($folder)/")}] | add)
-    # Ignore a quarantine whose saved creation time differs from the instance'\''s. An instance that was removed and
-    # added again has the same id, but must not inherit the old quarantine.
+    # Keep a quarantine only if the `created_at` saved with it matches the instance'\''s. An instance that was
+    # removed and added again has the same id, but must not inherit the old quarantine.
     | .quarantine as $records | .quarantine = [.instances[] | ($records[.id] | values) as $record
       | select($record.created_at == .created_at) | . + $record]' "$@"
 }
@@ -3231,13 +3234,13 @@ jq_decode_records() {
 jq_summarize_records() {
   jq '
     def includes_registered_host: any(.[]; IN($registered / "\n" | .[]));
-    # Whether anything that a removed host had is still waiting to be re-added.
+    # Whether the re-add script still has work to do for one database, to restore what removed hosts had.
     def has_work: .copied[0] or .closed[0] or .first_backups[0] or (.hosts | keys | includes_registered_host)
       or (.voters and ($servers / " " - .voters | includes_registered_host));
 
     [([.quarantine[].host] - $servers / " " | unique), (.retired, .restore, .holds | keys),
-      # Whether anything of a removed host is left to re-add. A deleted database counts as "maybe", because its
-      # spec is kept in etcd in case the operator wants to restore the database later.
+      # Field 5: whether the re-add script has work left. A deleted database gives "maybe", because the operator
+      # may still want to restore it from the spec that etcd has kept.
       [if any(.removed[]; has_work) or .restore != {} then "yes" elif any(.removed[]; .deleted) then "maybe" else "no" end],
       [.recovery], [.incident], [.["set-up"] | to_entries[] | "\(.key)=\(.value)"]]
     | map(join(" ")) | join(";")' "$@"
@@ -3256,16 +3259,16 @@ has_marker_file() {
 }
 
 # Succeeds if this bundle may continue the recovery with the given ID. The recovery must have begun on RECOVERY_HOST,
-# with this bundle or with a bundle that differs only in its timeouts. Changing a timeout changes a bundle's ID (PLAN),
-# but not its digest PLAN_FAMILY. So each new recovery ID includes that digest.
+# with this bundle or with one that differs only in its timeouts. Such bundles have different IDs (PLAN), so they are
+# recognized by PLAN_FAMILY: a digest that ignores timeouts, and is part of every new recovery ID.
 is_recovery_of_this_bundle() {
   local recovery_id="$1"
   [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ ]] \
     || [[ "${recovery_id}" =~ ^"${CLUSTER}-${RECOVERY_HOST}"-[0-9a-f]+-[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
 }
 
-# Sets PLAN, the bundle's ID, to the ID of the bundle that began the current recovery. Recovery directories are named
-# after PLAN. So a bundle that was recompiled with other timeouts needs the earlier ID to continue that recovery.
+# Lets a bundle that was recompiled with other timeouts continue the current recovery. Sets PLAN, this bundle's ID, to
+# the ID of the bundle that began the recovery, because the recovery's directory is named after that ID.
 use_bundle_id_of_current_recovery() {
   local directory
   directory=$(get_current_recovery_dir plan-recovery)
@@ -3287,8 +3290,8 @@ select_latest_recovery_dir() {
   RUN_DIR="plan-recovery/${PLAN}-${latest}"
 }
 
-# Sets RUN_DIR to the directory of the latest recovery on this host, provided that this bundle began it. Otherwise uses
-# this bundle's highest-numbered recovery directory.
+# Sets RUN_DIR to the directory of this host's most recent recovery. If another bundle began that recovery, or if there
+# is none, uses the highest-numbered recovery directory of this bundle instead.
 select_current_recovery_dir() {
   use_bundle_id_of_current_recovery
   RUN_DIR=$(get_current_recovery_dir plan-recovery)
@@ -3318,8 +3321,8 @@ get_host_of_recovery() {
 has_backup_timer() { [[ -e "/etc/systemd/system/plan-${CLUSTER}-${HOST}-snapshot.timer" ]]; }
 
 # Succeeds if this server should have backup and monitoring timers, but still lacks them. The argument `state` is the
-# value of its etcd key plan-recovery/set-up/HOST. The timers can be missing even if the key says `installed`. That
-# happens if the recovery host is a new machine: it was never removed, so its key never became `pending`.
+# value of the etcd key plan-recovery/set-up/HOST. A recovery host on a new machine lacks the timers although its state
+# is `installed`. Only the removal of a host sets `pending`, and the recovery host is never removed.
 is_missing_timers() {
   local state="$1"
   [[ "${state}" == 'pending' ]] || { [[ "${state}" == 'installed' ]] && ! has_backup_timer; }
@@ -3368,7 +3371,7 @@ probe_local_control_plane_start() {
   fi
 }
 
-# Prints `starting` if enough of these voting members run to elect a leader, and otherwise `down`.
+# Prints `starting` if a majority of these voting members is running, and so can elect a leader. Otherwise `down`.
 probe_quorum_of_running_voters() {
   local voters="$1"
   local voter running
@@ -3381,9 +3384,9 @@ probe_quorum_of_running_voters() {
 # ==== 5. State ========================================================================================================
 
 # == progress.sh
-# Works out how far a recovery has come on this host, from the marker files in the recovery's directory. Any one of
-# several files proves that a stage was reached. So a stage is not repeated if someone deletes a file by accident. The
-# file names of earlier releases are recognized too.
+# Works out how far a recovery has come on this host, from the marker files in the recovery's directory.
+# A stage leaves several marker files, and any one of them is enough. Deleting one by accident therefore does not make a
+# script repeat the stage. The file names that earlier releases used count too.
 
 # Succeeds if a recovery's directory shows that any of the given jobs has finished. A job is a script, such as `verify`.
 has_finished_job() {
@@ -3451,9 +3454,9 @@ get_recovery_stage() {
   fi
 }
 
-# Succeeds if phase 4 has allowed the Control Plane to start on this host. Phase 4 does so by creating the directory
-# joined/RECOVERY_ID for the start guard. Hosts that rejoin create that directory too. So this function also looks for
-# the marker file `source`, which only the recovery host has.
+# Succeeds if this is the recovery host, and phase 4 has allowed its Control Plane to start. Two things must exist:
+#   joined/RECOVERY_ID   the directory that the start guard requires. Phase 4 creates it, but so does a rejoining host
+#   source               a marker file that only the recovery host has
 has_allowed_restored_etcd_start() {
   local directory="$1"
   [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
@@ -3485,8 +3488,8 @@ is_recovery_abandoned() { is_recovery_in_state rolling-back rolled-back supersed
 
 # == swarm/starting.sh
 
-# Prints `starting` if Swarm is running a service or is about to, and otherwise `down`. Without a leader, Swarm starts
-# nothing. But a Docker that started less than 45 s ago may still find its leader, so that also counts as `starting`.
+# Prints `starting` if a Swarm service is running or about to run, and otherwise `down`. A Swarm without a leader starts
+# no service. Even so, this prints `starting` in the first 45 s after Docker starts, because a leader may yet be found.
 probe_service_starting_or_down() {
   local service="$1"
   local containers replicas docker_start now state='down'
@@ -3570,8 +3573,8 @@ format_lost_host_decisions() {
   echo "${entries}"
 }
 
-# Adds the hosts named by the options --also and --retire to LOST_HOST_ACTION_OF, as permanently lost. A host in --also
-# is to be replaced, unless the operator has already decided to retire it.
+# Adds the permanently lost hosts from the command line to LOST_HOST_ACTION_OF. --retire lists hosts to retire. --also
+# lists further hosts to replace, but does not override an earlier decision to retire a host.
 add_lost_hosts_from_options() {
   local host lost="${OPTIONS[--also]:-}" retired="${OPTIONS[--retire]:-}"
   for host in ${lost//,/ }; do LOST_HOST_ACTION_OF["${host}"]="${LOST_HOST_ACTION_OF["${host}"]:-replace}"; done
@@ -3621,9 +3624,9 @@ probe_remote_control_plane() {
 # Groups hosts by zone, so that the operator answers one question for each lost zone. The zones are read from plan.json
 # at run time, so that renaming a zone does not change any reviewed script.
 
-# Groups hosts for a prompt, and prints a line NAME HOST... for each group. Hosts that share a zone form a group named
-# after the zone. Every other host forms its own group, named after the host. (No host has a zone's name.) Without
-# plan.json, no host has a zone.
+# Groups hosts by zone for a prompt, and prints a line NAME HOST... for each group. NAME is the zone that the hosts
+# share. Any other host is a group by itself, and NAME is that host. Zones and hosts never have the same name. If
+# plan.json is missing, every host is a group by itself.
 group_hosts_by_zone() {
   local hosts="$1"
   local plan="${SELF%/*}/plan.json"
@@ -3662,7 +3665,7 @@ ask_about_lost_zone() {
   echo "${decisions}"
 }
 
-# Prints the default answer to the question about a zone. It repeats the operator's earlier decisions about these hosts.
+# Formats the operator's earlier decisions about a zone's lost hosts as a default answer, like `return host-2=replace`.
 format_zone_decisions() {
   local hosts="$1"
   local host decision usual="${LOST_HOST_ACTION_OF["${hosts%% *}"]:-return}" exceptions=''
@@ -3676,9 +3679,9 @@ format_zone_decisions() {
   echo "${usual}${exceptions}"
 }
 
-# Parses an answer such as `return host-2=replace`. Prints HOST=DECISION for each host, or nothing if the answer is
-# invalid. An answer may consist of exceptions alone. The other hosts then keep their earlier decisions.
-# `reattach` is valid only as HOST=reattach.
+# Parses an answer such as `return host-2=replace`: a decision for the whole zone, and exceptions for single hosts.
+# Prints HOST=DECISION for each host, or nothing if the answer is invalid. If the answer has only exceptions, the other
+# hosts keep their earlier decisions. `reattach` can be chosen only for single hosts, not for the whole zone.
 parse_zone_answer() {
   local typed="$1" hosts="$2" reattachable="$3"
   local word host decision usual=''
@@ -3781,8 +3784,8 @@ is_cluster_verified() {
   has_same_items "${record%% repair:*}" "verified ${REGISTERED_HOSTS//$'\n'/ }"
 }
 
-# Prints the databases that need a decision by the operator, according to the last verification. The names are separated
-# by commas. The argument is the value of the etcd key plan-recovery/incident.
+# Prints the databases for which the last verification has asked the operator to decide something, separated by commas.
+# The argument is the value of the etcd key plan-recovery/incident.
 get_databases_awaiting_decision() {
   local record="$1"
   if [[ "${record}" == *' repair:'* ]]; then
@@ -3867,9 +3870,9 @@ select_servers_in_state() {
 
 # == find-old-cluster.jq
 
-# Finds the servers that still run the old cluster. Reads a line from describe_server for each server outside
-# the restored cluster, whose voting members are $voters. Prints `HOST serving` if a server has a leader, and
-# `HOST unknown` if it may have one.
+# Finds the servers that still run the old cluster. Prints `HOST serving` if a server's etcd has a leader,
+# and `HOST unknown` if it may have one. $voters lists the voting members of the restored cluster. The input
+# has one line for each other server, from describe_server.
 jq_find_old_cluster() {
   jq '
     # The rule that decides whether quorum is lost, for phases 1 to 4 and triage.sh.
@@ -3877,6 +3880,7 @@ jq_find_old_cluster() {
     # The input lists every server as {id, state, voters}. `state` is a result of probe_server, or `startable` for a
     # stopped member with intact data. `voters` is the list of voting members that the server reports, or null.
 
+    # Returns how many members of the input list make a majority.
     def quorum_size: length / 2 | floor + 1;
     # Returns the IDs of the servers that are in any of the given states.
     def ids_in(states): map(select(.state | IN(states)).id);
@@ -3887,8 +3891,8 @@ jq_find_old_cluster() {
     # Returns the voting members that are not in the inventory.
     def list_unknown_voters: (reported_voter_lists | add | unique) - map(.id) - ["(unstarted)"];
 
-    # Counts the voting members that can run. Servers may report different member lists, and quorum is lost only
-    # if no list has a majority. So this uses the list that is closest to a majority.
+    # Counts the voting members that can run. If the servers report different member lists, this uses the list
+    # with the best chance of a majority. A majority in any one list means that quorum is not lost.
     def count_voters:
       ids_in("running", "startable") as $can_run
       | reported_voter_lists
@@ -3896,9 +3900,9 @@ jq_find_old_cluster() {
         | .missing = .required - (.available | length))
       | min_by(.missing);
 
-    # Decides whether quorum is lost. `hosts` lists the servers that cause the verdict. The verdict `lost`
-    # requires:
-    # - No server has a leader, or may have one.
+    # Decides whether quorum is lost. Returns the `verdict`, and in `hosts` the servers that it is based on.
+    # The verdict is `lost` only if all of these are true:
+    # - No server reports a leader, and no server'\''s state is `unknown`.
     # - Every voting member is in the inventory.
     # - Too few members can run to elect a leader.
     def assess_quorum:
@@ -3914,10 +3918,11 @@ jq_find_old_cluster() {
     # quorum-rule.jq first. The input is that file'\''s list of servers, with two optional fields: `clusterId`
     # (etcd'\''s cluster ID), and `reportsNoLeader` (the server has said that it has no leader).
 
-    # Lists the servers outside $cluster that have their own leader (`serving`), or may have one (`unknown`). A
-    # server is outside if its cluster ID differs, or if $cluster.members lacks its name. The ID alone is not
-    # enough, because etcd keeps it on --force-new-cluster. A server that answers only on its peer port may have a
-    # leader and just be slow. So it counts as `unknown` if a majority of its voting members is up.
+    # Looks for a second etcd cluster besides $cluster. Returns the outside servers that have a leader
+    # (`serving`) or may have one (`unknown`). A server is outside if it has another cluster ID, or is missing
+    # from $cluster.members. Both tests are needed, because --force-new-cluster keeps the cluster ID.
+    # A server that answers only on its peer port may just be slow to show its leader. So it counts as `unknown`
+    # if a majority of its voting members is up.
     def find_other_cluster($cluster):
       map(select((.clusterId and $cluster.clusterId and .clusterId != $cluster.clusterId)
         or ($cluster.members and (.id | IN($cluster.members[]) | not))))
@@ -3986,11 +3991,12 @@ list_promotion_hold_files() {
 
 # == list-promotion-work.jq
 
-# Lists the work that the promote script can do now. Reads the result of read_etcd_database_state. Prints the
-# held nodes, and the quarantined instances on $host. Also prints a node with an unfinished promotion in two
-# cases:
-#   - the new primary still has to be prepared for writes
-#   - a subscriber still has to be compared with the new primary, and now has a primary itself or has been removed
+# Lists what the promote script can work on now. Reads the result of read_etcd_database_state. Prints:
+#   - each held node
+#   - each quarantined instance on $host
+#   - each node whose new primary still has to be prepared for writes
+#   - each node whose new primary still has to be compared with a subscriber. The subscriber must have a
+#     primary of its own by now, or must have been removed
 jq_list_promotion_work() {
   jq '
     . as {$instances, patroni: $keys}
@@ -4012,10 +4018,10 @@ jq_list_promotion_work() {
 # the etcd key plan-recovery/cleared/HOST. Removing the host's instances again deletes that key.
 # Reason: a node that started on old data would lack every change made since it was dropped.
 
-# Prints nothing once this host has set aside the data of its dropped instances. Until then, prints:
-#   - on the recovery host, the directories to move
-#   - on any other host, the databases that are waiting for this host to confirm the move in etcd
-# The recovery host need not confirm anything, because the script that re-adds instances runs there and sees the disk.
+# Prints what is left to do about the data of this host's dropped instances, or nothing once that data is set aside:
+#   - on the recovery host, the directories that still have to be set aside
+#   - on any other host, the databases that are waiting for this host's confirmation in etcd
+# The recovery host needs no confirmation, because the script that re-adds instances runs there and sees the disk.
 list_pending_instance_cleanup() {
   local records="$1"
   if [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then
@@ -4025,8 +4031,8 @@ list_pending_instance_cleanup() {
   fi
 }
 
-# Prints the directories of this host's dropped instances. Checks each database's current spec as well as etcd's list of
-# removed hosts. That list alone proves nothing, because it is written before the removal request, which may fail.
+# Prints the directories of this host's dropped instances. An instance counts as dropped only if it is gone from its
+# database's spec. etcd's list of removed hosts is not enough, because it is written before the removal, which may fail.
 list_dropped_instance_directories() {
   local records="$1"
   local databases database directories spec
@@ -4041,8 +4047,8 @@ list_dropped_instance_directories() {
 
 # == list-waiting-databases.jq
 
-# Reads the result of read_etcd_database_state, and prints the databases from which an instance on $host has been
-# dropped. Prints nothing if $host has already recorded that it has moved the data of those instances aside.
+# Prints each database that has dropped an instance on $host. Prints nothing once $host has recorded in etcd
+# that the old data of those instances is set aside. Reads the output of read_etcd_database_state.
 jq_list_waiting_databases() {
   jq '
     select(.cleared[$host] == null and .removed != {})
@@ -4102,7 +4108,7 @@ is_file_system_responding() {
 # ==== 6. Quorum =======================================================================================================
 
 # == fencing.sh
-# No probe can tell a server that is off from one behind a network partition, so the operator has to say which it is.
+# Has the operator confirm that the lost servers are off. To a probe, a network partition looks the same as a power cut.
 
 # Asks the operator to confirm that each given server is off, by typing the server's name. Exits if the operator
 # declines. Servers that share a zone are confirmed together, by typing the zone's name.
@@ -4158,6 +4164,7 @@ jq_plan_restore() {
     # Only the operator can rule out a partition, because from this host it can look like a power failure.
     # Evidence of a missed failover overrides what the operator says.
 
+    # Returns this host'\''s entry in the list of servers.
     def own: .host as $host | .servers[] | select(.id == $host);
     def other_servers: .host as $host | .servers[] | select(.id != $host);
     def has_flag($flag): any(.marks[]; . == $flag);
@@ -4166,17 +4173,17 @@ jq_plan_restore() {
     def survivors: [other_servers | select(.state == "running" or has_flag("stopped")).id];
     def running_clients: [.clients[] | select(.state == "running").id];
 
-    # Says which data is restored. The result "freshest" means that a snapshot from the inventory seems newer than
-    # the local etcd data. Phase 1 then compares the two, and uses the newer.
+    # Says which data is restored, such as "own" for this host'\''s etcd data. "freshest" means that the inventory
+    # names a backup that seems newer than this host'\''s data. Phase 1 then compares the two, and uses the newer.
     def restore_source:
       if .source != "local" then .source
       elif .backup != null and .backup.revision > (own_revision // 0) then "freshest"
       else "own" end;
 
-    # Returns the revision at which the local etcd lost its leader. Returns null if that etcd may have been down,
-    # and so may have missed changes. A member that restarts without quorum does not answer at all, so the answer
-    # "no leader" proves that it kept running. After phase 1 has stopped etcd, the first check'\''s result is reused,
-    # unless the revision has grown.
+    # Returns the revision at which this host'\''s etcd lost its leader, provided that this etcd never went down.
+    # Otherwise returns null, because it may have missed changes. The answer "no leader" proves that etcd stayed
+    # up, because a member that restarts without quorum does not answer at all. Once phase 1 has stopped etcd,
+    # the revision from the earlier attempt is returned, unless the data has since reached a higher revision.
     def leaderless_revision:
       .earlier.promotion.currentRevision as $earlier
       | if .source == "local" and (own | .reportsNoLeader and (has_flag("moved") | not)) then own.revision
@@ -4202,10 +4209,12 @@ jq_plan_restore() {
         elif could_absent_servers_elect_leader and .options["--no-partition"] == null then "partition"
         else null end;
 
-    # Returns the promotion rule (hold-all or keep-primaries), and the hosts that are known to be running or lost.
-    # A client host that does not answer counts as lost. It needs no fencing: without etcd, Patroni demotes any
-    # primary that has replicas. A client host whose machine answers but whose Control Plane is down may have
-    # rebooted, so it is in neither list.
+    # Returns the promotion rule. `hold-all` holds every node with replicas. `keep-primaries` has two lists:
+    #   runningHosts   a primary on one of these hosts stays the primary
+    #   lostHosts      a replica that has caught up can be promoted without waiting for these hosts
+    # A client host that does not answer counts as lost. It needs no fencing, because without etcd, Patroni
+    # demotes any primary that has replicas. If only its Control Plane is down, a client host is in neither
+    # list: it is not lost, but it may have rebooted.
     def promotion:
       reason_to_hold as $reason
       | if $reason != null then {rule: "hold-all", $reason, currentRevision: null, runningHosts: [], lostHosts: []}
@@ -4214,10 +4223,14 @@ jq_plan_restore() {
           lostHosts: ([other_servers.id] - survivors + [.clients[] | select(.state == "silent").id])} end;
     # The part of a restore plan that depends on what happens to the Swarm.
 
+    # Whether phase 1 restarts this host'\''s database containers, as forcing or replacing the Swarm cluster does.
     def restarts_instances: .orchestrator.action | IN("force", "replace");
+    # Whether the Swarm is kept as it is, so that no database container restarts.
     def keeps_instances_running: .orchestrator.action == "keep";
+    # The effect that the restore plan lists for a surviving client host.
     def client_restart_kind: "restarts-in-phase-4";
 
+    # Returns {STEP: whether to run it} for the steps of a restore that are specific to Swarm.
     def orchestrator_steps:
       .orchestrator.action as $action
       | {"stage-data": (.source != "restored"),
@@ -4226,6 +4239,7 @@ jq_plan_restore() {
         "leave-swarm": ($action == "replace"),
         "create-swarm": ($action | IN("replace", "create"))};
 
+    # Describes to the operator what the restore will do to the Swarm.
     def orchestrator_effects:
       .host as $host | .orchestrator.action as $action
       | {subject: "Swarm"} + if $action == "force" then
@@ -4239,9 +4253,9 @@ jq_plan_restore() {
       select(restarts_instances) | {kind: "restarts-containers", text: "every container on \(.host) restarts"};
     # Lists the effects of a restore plan on the etcd data, each host and each database node. An effect has a subject
     # (what it affects), a kind, and further fields that depend on the kind.
-    # Predicts for each database node whether it will keep its primary, get a new one, or stay read-only. This is
-    # only a forecast. Phase 3 makes the real decision, by the same rule. The function jq_decide_hold chooses the
-    # instance to promote.
+    # Predicts for each database node whether it will keep its primary, get a new one, or stay read-only. The
+    # prediction is not binding. Phase 3 later applies the same rule to decide which nodes to hold, and
+    # decide-hold.jq chooses the instance to promote.
     # Orders the names of hosts, nodes, instances and databases as people expect, with n2 before n10. In bash, sort -V
     # does the same.
     def natural_key: [[strings | scan("[0-9]+|[^0-9]+") | if test("^[0-9]") then tonumber else . end], .];
@@ -4263,8 +4277,8 @@ jq_plan_restore() {
         elif $awaited == [] then promote("is-promoted")
         elif $leader != "plan-recovery-hold" and $awaited - $promotion.lostHosts == [] then
           promote("is-promoted-if-caught-up")
-        # Only client hosts are absent. The loss of quorum alone can make their Control Plane exit, so their
-        # Postgres may still be running.
+        # All the hosts that the node waits for are client hosts. Their Postgres may still be running, because a
+        # loss of quorum is enough to make their Control Plane exit.
         elif $awaited - [$facts.servers[].id] == $awaited then
           {kind: "is-promoted-if-running", hosts: ($awaited | unique_names)}
         else {kind: "is-held", hosts: ($awaited | unique_names)} end;
@@ -4293,6 +4307,7 @@ jq_plan_restore() {
       | if .databases == null then {subject: "databases", kind: ("are-unknown", "may-be-promoted")}
         else .databases.nodes[] | forecast_node($facts; $promotion; $running; $destroyed) end;
 
+    # Lists all effects of the restore: on the etcd data, the other servers, the nodes and the client hosts.
     def effects($promotion):
       (.destroyedHosts + (.decisions | keys)) as $destroyed | survivors as $survivors
       | data_effects,
@@ -4303,7 +4318,7 @@ jq_plan_restore() {
           else client_restart_kind end)});
     # Turns each effect of a restore plan into a sentence for the operator. No code depends on the wording.
     def names: join(", ");
-    def age: if . == null or . < 0 then "unknown" else "\(. / 3600 | floor) h \(. / 60 % 60) min" end;
+    def format_age: if . == null or . < 0 then "unknown" else "\(. / 3600 | floor) h \(. / 60 % 60) min" end;
     # Describes where a database node gets its new primary, and whose commits that primary may lack.
     def describe_promotion($condition):
       "gets a primary on \(.hosts | join(" or "))\($condition)"
@@ -4317,7 +4332,7 @@ jq_plan_restore() {
       elif .kind == "from-backup" then "is restored from \(.file), at revision \(.revision). Later changes are lost"
       elif .kind == "from-freshest" then "is restored from \(.file), at revision \(.revision), unless this host'\''s own data proves to be as new"
       elif .kind == "has-newer-data" then "has NEWER data of its own, at revision \(.revision), which is set aside"
-      elif .kind == "data-age" then "age of that data: \(.seconds | age)"
+      elif .kind == "data-age" then "age of that data: \(.seconds | format_age)"
       elif .kind == "rejoins-later" then "is up. Its API stays down until it rejoins, which is a later step"
       elif .kind == "server-is-lost" then "must stay off. Any change that only its etcd has is lost. Removing it is a later decision"
       elif .kind == "stays-off" then "must stay off for now. Any change that only its etcd has is lost"
@@ -4348,14 +4363,14 @@ jq_plan_restore() {
       [.servers[] | select(has_flag("moving") or is_unaccounted_for).id]
       + if .source == "backup" then .backup.voters - [.servers[].id] else [] end;
 
-    # Whether phase 3 has to invalidate old etcd auth tokens. An instance or a client host that kept running may
-    # still use such a token.
+    # Whether phase 3 has to invalidate the etcd auth tokens from before the restore. That forces any instance
+    # or client host that has kept running to log in to etcd again.
     def must_invalidate_tokens:
       .tokenWindow == "always" or (.tokenWindow == "if-needed"
         and (.clients != [] or survivors != [] or keeps_instances_running or .earlier.invalidatesTokens));
 
-    # Whether phase 3 has to run again. An earlier attempt may have decided to keep the existing primaries. If that
-    # decision has changed since, those primaries may be outdated, so phase 3 is repeated.
+    # Whether phase 3 has to run again. It must if an earlier attempt kept the existing primaries, and the
+    # restore plan now decides differently. The primaries that were kept may be outdated.
     def must_repeat_phase_3($promotion):
       .earlier.promotion | .rule == "keep-primaries" and del(.currentRevision) != ($promotion | del(.currentRevision));
 
@@ -4376,6 +4391,7 @@ jq_plan_restore() {
         "start-service": true}
       | [to_entries[] | select(.value).key];
 
+    # Whether an effect in the restore plan may promote a replica.
     def is_promotion:
       .kind | IN("may-be-promoted", "is-promoted", "is-promoted-if-caught-up", "is-promoted-if-running");
 
@@ -4479,7 +4495,7 @@ record_events() {
     printf '%s\n' "${events}" >>"${EVENT_QUEUE}" || true
     return 0
   fi
-  # A colon after the script's name marks the line as an event, unlike an ordinary message that contains JSON.
+  # Put a colon after the script's name. That tells events apart from ordinary log messages that contain JSON.
   while IFS= read -r event; do LOG_NAME="${LOG_NAME}:" log "${event}"; done <<<"${events}" || true
   flush_to_disk "${LOG_FILE}" || true
   # Errors are not sent to syslog, because they may quote database rows, and syslog has more readers than our log.
@@ -4492,7 +4508,7 @@ record_events() {
 # prints a value returns an error, and a yes/no function aborts the script. Yes/no functions check the status of every
 # command themselves, because bash disables `set -e` inside a condition.
 
-# Exits after a failed command, as `set -e` would. A subshell only exits, and its parent shell reports the failure.
+# Ends the script after a failed command, as `set -e` would. A subshell exits silently: the main shell prints the error.
 abort() {
   local status="$?"
   if ((status == 0)); then status=1; fi
@@ -4528,8 +4544,8 @@ exit_after_failed_query() {
     "run this script again${option}, to finish what is left: ${CURRENT_STEP:-the preflight checks and all steps}"
 }
 
-# Installs the error traps in a script that lacks the shared `main` function, such as triage.sh. `die` exits with 70
-# when it is asked for status 1, so the exit trap turns 70 back into 1.
+# Installs the error traps in a script that lacks the shared `main` function, such as triage.sh. The exit trap turns
+# status 70 into 1. `die` uses 70 in place of 1, to tell a parent shell that the error has already been printed.
 install_error_traps() {
   set -E
   shopt -s inherit_errexit
@@ -4557,9 +4573,9 @@ has_exit_status() {
   ((actual == expected)) || return "${actual}"
 }
 
-# Succeeds if a program has worked, even if its answer was negative, such as "not found". Fails on a malfunction. The
-# first argument is a regular expression for the negative answers. It is matched against "STATUS OUTPUT" in lower case.
-# A system error, such as a full disk, is always a malfunction, even if the program also reports invalid input.
+# Tells a program's answer (even "not found") from a malfunction, and succeeds for an answer. The regex `no` matches the
+# failures that are answers. It is tested on the exit status, a space and the lower-case output. A system error, such as
+# a full disk, is always a malfunction, even if `no` matches too.
 has_valid_answer() {
   local no="$1" status="$2" output="$3"
   if ((status == 0)); then return 0; fi
@@ -4583,8 +4599,8 @@ is_permission_or_io_error() {
   [[ "${output,,}" =~ ${pattern} ]]
 }
 
-# Exits with the error message of a program that failed unexpectedly. Returns the status instead if the program was
-# killed, timed out or printed nothing. The partial output of such a program is not shown, because it may have secrets.
+# Reports a program's unexpected failure, and exits. If the program was killed, timed out or printed nothing, this only
+# returns the program's status. Partial output is never shown, because it may contain secrets.
 report_program_failure() {
   local command="$1" status="$2" output="$3"
   if ((status > 128 || status == 124)) || [[ -z "${output}" ]]; then return "${status}"; fi
@@ -4595,8 +4611,8 @@ report_program_failure() {
   die 1 "${command} failed: ${output:0:500} (status ${status})" 'correct the cause, then run this script again'
 }
 
-# Reports a program's failure as an error, unless the failure only means "no". The first argument is a regular
-# expression that matches "STATUS OUTPUT" for such a negative answer (see has_valid_answer).
+# Exits with an error if a program has malfunctioned. A failure that is just an answer, such as "not found", is ignored.
+# The regex `no` matches such failures: see has_valid_answer.
 report_if_malfunction() {
   local no="$1" command="$2" status="$3" output="$4"
   has_valid_answer "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
@@ -4612,7 +4628,7 @@ is_successful() {
   ((status == 0))
 }
 
-# Runs a command and prints its output. Ignores a failure if "STATUS OUTPUT" matches the regex in the first argument.
+# Runs a command and prints its output. Tolerates the failures that match the regex `no`, such as "1 .*not found".
 get_output_allowing_failure() {
   local no="$1" command=("${@:2}")
   local output status=0
@@ -4630,7 +4646,7 @@ take_lock() {
 }
 
 # == file-checks.sh
-# Checks files with programs such as openssl. If the program itself malfunctions, the file is not reported as bad.
+# Checks files with programs such as openssl, and tells a bad file apart from a malfunction of the program.
 
 # Succeeds if a directory's files match the checksums on standard input. Further arguments are passed to sha256sum.
 has_matching_checksums() {
@@ -4836,8 +4852,8 @@ probe_port() {
   echo "${best}"
 }
 
-# Prints `open`, `refused` or `silent` (no answer) for a port. Fails if the error is on this machine. Printing `silent`
-# would be unsafe then, because a server that has quorum would appear to be down.
+# Connects to a port, and prints `open`, `refused` or `silent` (no answer). If a fault on this machine prevents the
+# attempt, fails instead of printing `silent`. Otherwise a server that has quorum could appear to be down.
 probe_ip_address() {
   local ip_address="$1" port="$2" seconds="$3"
   local error status=0
@@ -4855,8 +4871,8 @@ probe_ip_address() {
   fi
 }
 
-# Succeeds if a connection error means that the address is unreachable. The error "Cannot assign" counts only for IPv6,
-# where it usually means that IPv6 is disabled here. For IPv4, it means that this machine has run out of ports.
+# Succeeds if a connection error means that the address is unreachable. "Cannot assign requested address" counts only
+# for IPv6, where it usually means that IPv6 is disabled here. For IPv4, it means that this machine has no free ports.
 is_unreachable_error() {
   local address="$1" error="${2,,}"
   local network='unreachable|no route|is down|timed out|reset|protocol|not supported|invalid argument'
@@ -4905,9 +4921,9 @@ http_request() {
     --max-time "$((seconds * factor))" "${resolved[@]}" "${@:2}"
 }
 
-# Succeeds if the last curl command failed because of the server, the network or a certificate. Other failures, such as
-# a full disk, say nothing about the server. A local certificate that curl cannot read also counts. That is common on a
-# new machine or after a power cut, and must not stop the scripts that join the machine to the cluster.
+# Succeeds if the last curl command failed because of the server, the network or a certificate. That includes a local
+# certificate that curl cannot read, which is common on a new machine or after a power cut, and must not stop the
+# machine from joining the cluster. Fails for other local errors, such as a full disk: they say nothing about a server.
 is_http_or_network_error() {
   local status="$?"
   case "${status}" in
@@ -5121,7 +5137,7 @@ add_sudo() {
 
 # == swarm/sudo.sh
 
-# Prints a pattern for the commands that manage services, which need root.
+# Prints a regex for the commands that manage services. Advice to the operator shows such commands with sudo.
 get_service_command_pattern() {
   printf '%s\n' 'systemctl |docker (config|exec|info|kill|load|login|logs|network|node|pull|rmi|secret|service|stack|swarm|tag)\b'
 }
@@ -5135,7 +5151,7 @@ get_service_command_pattern() {
 # Rule: once sudo has lost the operator's terminal, a script stops printing, and cancels any prompt. The log still gets
 # every line.
 
-# Exports the PID of sudo in PLAN_TERMINAL_RELAY. sudo is taken to be the nearest ancestor process on another terminal.
+# Exports sudo's PID as PLAN_TERMINAL_RELAY. Assumes that sudo is the nearest ancestor process with another terminal.
 find_sudo_process() {
   local pid="$$" own_terminal='' parent terminal
   if [[ -n "${PLAN_TERMINAL_RELAY:-}" || ! -t 3 ]]; then return 0; fi
@@ -5254,8 +5270,8 @@ use_bundled_tools() {
   info "This copy of the bundle has no tools/${architecture}: using this host's tools"
 }
 
-# Verifies the checksums of the bundled tools. Hashing takes about a second, which would prolong the outage in phases 2
-# to 4. So a script skips the hashing if its parent, such as recover.sh, has done it and no file has changed since.
+# Verifies the checksums of the bundled tools. Skips the check if a parent script, such as recover.sh, has made it and
+# no tool has changed since. Hashing takes about a second, which would prolong the outage in each of phases 2 to 4.
 require_bundled_tool_checksums() {
   local folder="$1" architecture="$2" expected="$3"
   local files found
@@ -5309,8 +5325,8 @@ require_commands() {
   done
 }
 
-# Exits if any of the programs below is BusyBox's version, which lacks options that the scripts use. This check runs
-# first, because BusyBox's errors would otherwise look like a lock conflict or a damaged file.
+# Exits if a standard program, such as flock or gzip, is BusyBox's version, which lacks options that the scripts use.
+# This check runs first, because BusyBox's errors would otherwise look like a lock conflict or a damaged file.
 require_no_busybox() {
   local busybox name path
   local -a applets=()

@@ -177,8 +177,8 @@ enter_own_data_dir() {
   exit_unknown "cannot read a data directory of cluster ${CLUSTER}. Run this as root on one of its servers"
 }
 
-# Exports the digest of the bundle that this script came from, so that Prometheus can compare the servers. An unknown
-# digest causes no warning, because this script may have been copied elsewhere to serve as a Nagios plugin.
+# Adds a metric with the digest of this script's bundle, so that Prometheus can compare the servers' bundles. An unknown
+# digest causes no warning, because this script may have been copied out of the bundle to serve as a Nagios plugin.
 export_bundle_digest() {
   local digest
   digest=$(get_bundle_digest) || digest='unknown'
@@ -323,8 +323,8 @@ check_blocked_promotions() {
   fi
 }
 
-# Warns about an unfinished recovery. Until it is finished, servers may be missing from the cluster. They may also still
-# have old etcd data, and then only the start guard keeps them from starting.
+# Warns about an unfinished recovery, because some servers may not have rejoined the cluster yet. Those servers may
+# still have their old etcd data, and only the start guard keeps them from starting with it.
 check_for_unfinished_recovery() {
   local directory state='none' unfinished=0
   directory=$(get_current_recovery_dir plan-recovery)
@@ -441,8 +441,8 @@ probe_endpoint() {
 }
 
 # Probes the etcd members, and sets HEALTH, VOTERS, UNKNOWN_MEMBERS and HEALTHY_URL (a healthy member's client URL).
-# Asks the local member first if it is healthy, because in a split brain the other members may belong to another
-# cluster. LOCAL_CLUSTER_ID is set only if the local member has supplied the member list.
+# Prefers the member list of this host's etcd, if healthy: in a split brain, the others may belong to another cluster.
+# Sets LOCAL_CLUSTER_ID only if the list has come from this host's etcd.
 load_etcd_member_health() {
   local results host state client_url peer_url response members
   local -a local_peers=() healthy_peers=() other_peers=()
@@ -638,9 +638,9 @@ get_bundle_digest() {
 # own directory, $RUN_DIR. Phase 1 stores the restore plan there, and each job leaves a file when it has finished.
 
 # == progress.sh
-# Works out how far a recovery has come on this host, from the marker files in the recovery's directory. Any one of
-# several files proves that a stage was reached. So a stage is not repeated if someone deletes a file by accident. The
-# file names of earlier releases are recognized too.
+# Works out how far a recovery has come on this host, from the marker files in the recovery's directory.
+# A stage leaves several marker files, and any one of them is enough. Deleting one by accident therefore does not make a
+# script repeat the stage. The file names that earlier releases used count too.
 
 # Succeeds if a recovery's directory shows that any of the given jobs has finished. A job is a script, such as `verify`.
 has_finished_job() {
@@ -708,9 +708,9 @@ get_recovery_stage() {
   fi
 }
 
-# Succeeds if phase 4 has allowed the Control Plane to start on this host. Phase 4 does so by creating the directory
-# joined/RECOVERY_ID for the start guard. Hosts that rejoin create that directory too. So this function also looks for
-# the marker file `source`, which only the recovery host has.
+# Succeeds if this is the recovery host, and phase 4 has allowed its Control Plane to start. Two things must exist:
+#   joined/RECOVERY_ID   the directory that the start guard requires. Phase 4 creates it, but so does a rejoining host
+#   source               a marker file that only the recovery host has
 has_allowed_restored_etcd_start() {
   local directory="$1"
   [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
@@ -783,8 +783,8 @@ check_database_failure_tolerance() {
   fi
 }
 
-# Warns about each database in which a lost node could not be rebuilt. The last rehearsal has saved two counts for each
-# database: the blockers, and all problems (the blockers plus mere risks).
+# Warns about each database that could not get a lost node back as a new copy. Reads two counts that the last rehearsal
+# has saved for each database: `blocking` problems prevent a copy, and `all` also includes those that only might.
 check_node_rebuild_blockers() {
   local database blocking all
   if [[ ! -r plan-recovery/obstacles ]]; then return 0; fi
@@ -1030,7 +1030,7 @@ add_sudo() {
 
 # == swarm/sudo.sh
 
-# Prints a pattern for the commands that manage services, which need root.
+# Prints a regex for the commands that manage services. Advice to the operator shows such commands with sudo.
 get_service_command_pattern() {
   printf '%s\n' 'systemctl |docker (config|exec|info|kill|load|login|logs|network|node|pull|rmi|secret|service|stack|swarm|tag)\b'
 }

@@ -167,7 +167,8 @@ declare IRREVERSIBLE='docker swarm init --force-new-cluster, if the Swarm has lo
 
 # ---- main: the preflight checks, then the steps.
 
-# Exits unless --save-plan is given only to a dry run that makes a new plan.
+# Exits unless the options are compatible: --save-plan excludes --apply and --plan. Then makes or loads the restore
+# plan, and checks that the lost servers are fenced.
 preflight() {
   if [[ -n "${OPTIONS['--save-plan']:-}" && -n "${OPTIONS[--apply]:-}${OPTIONS[--plan]:-}" ]]; then
     die 64 '--save-plan only saves a plan, so it cannot be combined with --apply or --plan' 'leave one of them out'
@@ -221,6 +222,7 @@ apply() {
   step '1.3 Label this host as recovering, and record that the plan has been applied' record_phase_1_complete
 }
 
+# Warns that every container on this host restarts, if the restore plan forces a new Swarm cluster or leaves the Swarm.
 describe_effects() {
   if is_planned force-new-cluster || is_planned leave-swarm; then add_irreversible_effect "every container on ${HOST} restarts"; fi
 }
@@ -274,14 +276,14 @@ run_check() {
   if [[ ! -e "${SCRATCH}/checked.json" ]]; then exit_already_done; fi # check.sh has found nothing to restore
 }
 
-# Saves the fact that another server has an etcd leader, if check.sh has refused for that reason. Such a leader is
-# evidence of a network partition, so later runs of check.sh must know about it. Runs when this script exits.
+# Runs when this script exits. If check.sh has found an etcd leader on another server, saves that finding to disk. Later
+# runs of check.sh must know about that leader, because it is evidence of a network partition.
 record_leader_seen_by_check() {
   if [[ -e "${SCRATCH}/leader-seen" ]]; then record_old_cluster_leader "$(<"${SCRATCH}/leader-seen")"; fi
 }
 
-# Exits unless the etcd credentials can be read.
-# The main job is to load each server's state and the backup's details from the restore plan into variables.
+# Exits unless the etcd credentials can be read. Before that check, sets STATE_OF and REVISION_OF for each server, and
+# BACKUP_FILE and BACKUP_REVISION, from the restore plan.
 load_facts_from_restore_plan() {
   local host state revision
   declare -gA STATE_OF=() REVISION_OF=()
@@ -297,8 +299,8 @@ load_facts_from_restore_plan() {
   fi
 }
 
-# Saves the restore plan in the recovery's directory, before etcd is stopped. If phase 1 is repeated, check.sh cannot
-# query the stopped etcd. check.sh then reads its earlier results from this file.
+# Saves the restore plan in the recovery's directory, before etcd is stopped. A repeated phase 1 needs that file:
+# check.sh can no longer query etcd by then, and reads its earlier results from the file instead.
 store_restore_plan() {
   local effects
   if is_planned repeat-phase-3; then run rm -f -- "${RUN_DIR}"/{"rewrite.${HOST}",*-"rewrite-on-${HOST}.sh"}.done; fi
@@ -338,9 +340,9 @@ record_phase_1_complete() {
 
 # == changes.sh
 
-# Prints the changes that this script may make, with current addresses and values filled in. Pass a step's command to
-# print only that step's changes, or '' to print all changes with their conditions. A dry run needs no conditions,
-# because it shows only the steps that would run.
+# Prints the changes that this script may make, with current addresses and values filled in. Given '', prints every
+# change with the conditions under which it happens. Given a step's command, prints only that step's changes, for a dry
+# run. The conditions are then left out, because a dry run shows only the steps that would run.
 # Each row of CHANGES is FUNCTION|OPTION|CONDITIONS|CHANGE. A row with an OPTION is skipped unless that flag was given.
 show_planned_changes() {
   local step_command="$1"
@@ -377,10 +379,10 @@ fill_in_variables() {
 }
 
 # == new-addresses.sh
-# A host has "moved" if its IP address differs from the inventory's. Each script first writes the new addresses into its
-# variables, so that other functions need not handle moves.
+# A host has "moved" if its IP address differs from the inventory's. Each script begins by putting the new addresses
+# into its address variables. The rest of the script can then ignore moves.
 #
-# A script learns of moves from --address and --moved, from the API's list of hosts, and from plan-recovery/addresses.
+# A script learns of moves from --address, --moved, the API's list of hosts, and the file plan-recovery/addresses.
 # Each script saves the known moves in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
 
 has_any_address_changed() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
@@ -407,8 +409,8 @@ replace_former_addresses() {
 
 # == snapshot.sh
 
-# Writes the etcd snapshot that phase 2 will restore to RUN_DIR/snapshot.db, from this host's data or from a backup. The
-# files `revision` and `source` next to it record its revision and where it came from.
+# Writes RUN_DIR/snapshot.db, the etcd snapshot for phase 2 to restore. It comes from this host's data or from a backup.
+# Also saves the snapshot's revision in RUN_DIR/revision, and its origin in RUN_DIR/source.
 prepare_snapshot() {
   local candidate="${RUN_DIR}/saving.db" origin="${DATA_DIR}/etcd" revision=0 report backups
   EXIT_HOOKS+=(remove_working_copies)
@@ -427,8 +429,8 @@ prepare_snapshot() {
     run_rare_step from-backup take-backup
     origin="${BACKUP_FILE}" revision="${BACKUP_REVISION}"
   fi
-  # A snapshot of this host's data, or from an archive, has just had its checksum computed. So a restore later in this
-  # script need not verify the snapshot again.
+  # Let a later restore in this script skip the checksum test if the checksum has just been computed. That is the case
+  # for a snapshot of this host's data, and for a snapshot from a backup archive.
   # shellcheck disable=SC2034  # not every script restores
   if [[ "${origin}" == "${DATA_DIR}/etcd" || -e "${SCRATCH}/backup/decoders" ]]; then IS_SNAPSHOT_VERIFIED='yes'; fi
   require_no_newer_data_elsewhere "${revision}"
@@ -467,9 +469,9 @@ die_of_unusable_data() {
 
 # == own-data.sh
 
-# Writes a snapshot of this host's etcd data to a file. etcd cannot save a snapshot without quorum, so a temporary
-# one-member etcd applies the write-ahead log to a copy of the data. This function then appends a SHA-256 to the
-# resulting database file, which makes it a snapshot. That is much faster than "etcdctl snapshot save".
+# Writes a snapshot of this host's etcd data to a file. etcd's own snapshot command needs quorum. So a temporary
+# one-member etcd starts on a copy of the data, and brings the database file up to date from the write-ahead log.
+# Appending a SHA-256 then turns that file into a snapshot, which is much faster than "etcdctl snapshot save".
 snapshot_local_etcd_data() {
   local file="$1"
   local copy="${RUN_DIR}/copy"
@@ -514,8 +516,8 @@ append_checksum() {
     && flush_to_disk "${file}"
 }
 
-# Copies etcd/, and retries if the data changed during the copy. etcd need not be stopped for this: without a leader, it
-# writes only when it restarts. Sets COPIED_DIGEST to the digest of the copied data.
+# Copies this host's etcd data directory, and sets COPIED_DIGEST to the digest of the copied data. Retries if the data
+# changed meanwhile. etcd can keep running, because an etcd without a leader writes only when it restarts.
 copy_leaderless_etcd_data() {
   local copy="$1"
   local digest stop_command
@@ -531,9 +533,9 @@ copy_leaderless_etcd_data() {
     "run this script again; if it happens again, stop the Control Plane first: ${stop_command}"
 }
 
-# Prepares another attempt after the temporary etcd has failed to start. After a power cut, etcd's database file can be
-# older than its newest Raft snapshot, which etcd refuses. This renames that snapshot in the copied data, so that etcd
-# replays its write-ahead log instead. Any other kind of failure ends the script.
+# Renames the newest Raft snapshot in the copied data, so that the temporary etcd can start on the next attempt. After a
+# power cut, etcd's database file can be older than that snapshot, and etcd then refuses to start. Without the snapshot,
+# etcd replays its write-ahead log instead. Exits if etcd failed for any other reason.
 skip_newest_raft_snapshot() {
   local copy="$1"
   local failure newest
@@ -557,15 +559,15 @@ require_etcd_servers_in_inventory() {
     host="${key##*/}"
     if is_one_of "${host}" "${SERVERS[@]}"; then continue; fi
     mode=$(get_control_plane_etcd_value "/hosts/${host}" | jq -r '.etcd_mode // ""')
-    # Old Control Plane releases do not record etcd_mode, so trust the inventory if it lists this as a client host.
+    # Old Control Plane releases do not record etcd_mode. It is then enough that the inventory lists the host.
     if [[ -z "${mode}" ]] && is_one_of "${host}" "${HOSTS[@]}"; then continue; fi
     if [[ "${mode}" != 'client' ]]; then require_server_in_inventory "${host}"; fi
   done
 }
 
-# Exits if etcd has raised a CORRUPT alarm about this host's data. The check must come before the restore, which changes
-# the member ID that the alarm refers to. Phase 3 then disarms all alarms. An alarm without a member ID could be about
-# any server, so the operator may override it with --from.
+# Exits if etcd has raised a CORRUPT alarm about this host's data. An alarm that names no member could be about any
+# server, so the operator may override that alarm with --from. The check must come before the restore: an alarm names a
+# member ID, and the restore changes this host's ID. Phase 3 later disarms all alarms.
 require_no_local_corrupt_alarm() {
   local alarms member
   if ! alarms=$(retry_once etcdctl_timed alarm list); then
@@ -661,8 +663,8 @@ get_service_state() {
   if [[ -n "${containers}" ]]; then echo running; else echo stopped; fi
 }
 
-# Prints the command that stops this host's Control Plane. Without a Swarm leader the service cannot be scaled, but
-# killing the container is then enough, because nothing restarts it.
+# Prints the command that stops this host's Control Plane. It normally scales the service to 0, which needs a Swarm
+# leader. Without a leader it kills the container instead, because a leaderless Swarm restarts nothing.
 get_stop_command() {
   local leader containers
   leader=$(probe_swarm_leader)
@@ -674,8 +676,8 @@ get_stop_command() {
   fi
 }
 
-# Exits if Swarm would not start the Control Plane on this machine, with the inventory's data directory. The preflight
-# checks test this too, but have to skip the test while the Swarm has no leader.
+# Exits if the Control Plane's service could not start on this machine, or would use another data directory than the
+# inventory's. This repeats a preflight check, which is skipped while the Swarm has no leader.
 require_startable_service() {
   local service container
   service=$(docker_retry service inspect "${SERVICE}")
@@ -735,7 +737,7 @@ require_ports_match_inventory() {
   done
 }
 
-# Prints where a container's configuration file is on this host, or nothing.
+# Prints the path on this host of a Control Plane container's configuration file, or nothing if there is none.
 get_config_path() {
   local container="$1"
   local path mounts
@@ -766,8 +768,8 @@ stop_service() {
   kill_control_plane_containers
 }
 
-# Prints `stopped` if the service has no scheduled task. Otherwise scales the service to 0 again, because Swarm can miss
-# a scale-down while it is replacing a task. Swarm would then start the new task 5 s later.
+# Scales the Control Plane's service to 0 again if it still has a scheduled task. Prints `scheduled` then, and otherwise
+# `stopped`. Swarm can miss a scale-down while it is replacing a task, and would start the new task 5 s later.
 cancel_pending_swarm_tasks() {
   local tasks
   tasks=$(docker_once service ps -q -f desired-state=running -f desired-state=ready "${SERVICE}") || return
@@ -912,7 +914,7 @@ probe_docker_command_effect() {
   esac
 } 2>/dev/null
 
-# Prints the second argument if a Swarm service exists, and the third if it does not. Fails if Docker cannot tell.
+# Checks whether a Swarm service exists, and prints the word `if_present` or `if_absent`. Fails if Docker cannot tell.
 probe_service_existence() {
   local service="$1" if_present="$2" if_absent="$3"
   local error
@@ -996,7 +998,7 @@ get_etcd_fatal_error() {
     (fromjson? | objects | select(.level | IN("panic", "fatal")) | "\(.msg): \(.error // "")"))' "${log_file}"
 }
 
-# Exits unless the temporary etcd has failed because of damaged data, and not because of a problem with this machine.
+# Exits unless damaged data is what made the temporary etcd fail. Other causes, such as low memory, end the script.
 require_etcd_error_about_data() {
   local failure="$1"
   local files='wal|snap|database|backend|bucket|raft|member|version'
@@ -1279,9 +1281,9 @@ get_other_servers_in_state() {
 # Compares this host's etcd data with its backups. The argument `backups` is the output of list_backups, highest
 # revision first.
 
-# Exits if a backup on this host has a higher revision than the data to restore. That happens, for example, after a disk
-# was restored from an image. The operator has to choose, because the backup could be from a recovery that was rolled
-# back.
+# Exits if a backup on this host has a higher revision than the data to restore, for example after a disk was restored
+# from an image. The operator must then choose between the backup and that data. The script cannot simply prefer the
+# backup, because the backup could be from a recovery that was rolled back.
 require_no_newer_backup() {
   local restored="$1" backups="$2"
   local revision created path age
@@ -1320,8 +1322,8 @@ probe_control_plane_image() {
 }
 
 # Tags the Control Plane's image on this machine, so that its service can start without a registry. The service then
-# asks for NAME:TAG, but Swarm's pull has left the image with only a digest. A failure only causes a warning, because
-# most hosts have a registry.
+# needs a local image named NAME:TAG. But Swarm pulls images by digest, which leaves them untagged. If tagging fails,
+# this only warns, because most hosts have a registry.
 tag_control_plane_image() {
   local image
   if image=$(retry_once probe_control_plane_image); then
@@ -1441,8 +1443,8 @@ systemctl restart docker, then run this script again. The last resort is a new S
   load_docker_info
   # When: the Swarm has other nodes that may have survived
   unmute_gossip
-  # If --force-new-cluster has failed, the Swarm's leader may be a host where another operator is running a recovery.
-  # Check for such a recovery, because this script would otherwise stop that host's Control Plane.
+  # If --force-new-cluster has failed, another host may be the Swarm's leader, and somebody may be recovering there.
+  # Exit in that case, because this script would go on to stop that host's Control Plane.
   if [[ "${is_forced}" == 'no' ]]; then require_no_other_recovery_in_swarm; fi
 }
 
@@ -1457,20 +1459,20 @@ close_manager_connections() {
   run ss --kill --tcp state established "sport = :${port}" || true
 }
 
-# Shuts down each Postgres on this host cleanly, to avoid crash recovery. Otherwise Postgres is usually killed: after
-# --force-new-cluster, Docker gives a container 10 s to stop, and Patroni hangs that long without etcd. Stopping them
-# early also saves time: Swarm's delay before restarting a container then overlaps with phases 2 to 4.
+# Shuts down each Postgres on this host cleanly, so that it needs no crash recovery. Docker would usually kill Postgres
+# after --force-new-cluster: it gives a container only 10 s to stop, and without etcd, Patroni hangs for that long.
+# An early stop also saves time. Swarm waits before it restarts a container, and that wait now passes in phases 2 to 4.
 stop_database_containers() {
   local containers
   containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres)
   query_each_in_parallel "${containers}" stop_database_container
 }
 
-# Stops Postgres, and then kills its container. If Postgres may still be running, the container is left for Docker to
-# stop. This waits only briefly, because the other databases are down meanwhile.
-# A fast shutdown can hang, so after 1 s this switches to immediate mode in two cases where that costs little:
-#   - A replica hangs while it looks up its lost primary. It will only replay WAL from its last restartpoint.
-#   - A primary hangs while it archives WAL. If it has written its shutdown checkpoint, it has no WAL to replay.
+# Stops the Postgres in one container, and then kills the container. Waits only briefly, because the other databases are
+# down meanwhile. If Postgres has not stopped by then, the container is left for Docker to stop.
+# If a fast shutdown takes over 1 s, this switches to an immediate shutdown, but only where the next start stays cheap:
+#   - on a replica, which can hang looking up its lost primary. It just replays the WAL since its last restartpoint
+#   - on a primary that has written its shutdown checkpoint, and can hang archiving WAL. It has no WAL to replay
 stop_database_container() {
   local id="$1"
   local status=0 not_running=3
@@ -1493,8 +1495,8 @@ stop_database_container() {
 # After that announcement, the other Swarm nodes try to reconnect only once a minute. Without it, they try every second.
 # So these functions block the announcement with a temporary routing rule.
 
-# Adds a routing rule that drops Docker's outgoing gossip, so that other Swarm nodes never hear this node leave, and
-# reconnect to it sooner. This only saves time, so a failure is ignored. A reboot removes the rule.
+# Adds a routing rule that drops Docker's outgoing gossip. The other Swarm nodes then miss this node's announcement that
+# it is leaving, and so reconnect sooner. A failure is ignored, as it only costs time. A reboot removes the rule.
 mute_gossip() {
   if ! has_port_routing_rule_support; then return 0; fi
   EXIT_HOOKS+=(unmute_gossip)
@@ -1676,8 +1678,8 @@ is_planned() {
   is_listed "${step}" "${RESTORE[steps]}"
 }
 
-# Exits unless the restore plan is from this boot, and has not expired. The plan expires an hour after an event, such as
-# phase 1. The arguments are the event's name, the uptime at the event, and the fix to suggest.
+# Exits unless the restore plan is from this boot, and has not expired. It expires an hour after `event`, which is the
+# check or phase 1. `since` is the system's uptime at that event, and `fix` is the advice for the error message.
 require_unexpired_plan() {
   local event="$1" since="$2" fix="$3"
   local uptime
@@ -1699,16 +1701,16 @@ exit_already_done() {
 }
 
 # Succeeds if this bundle may continue the recovery with the given ID. The recovery must have begun on RECOVERY_HOST,
-# with this bundle or with a bundle that differs only in its timeouts. Changing a timeout changes a bundle's ID (PLAN),
-# but not its digest PLAN_FAMILY. So each new recovery ID includes that digest.
+# with this bundle or with one that differs only in its timeouts. Such bundles have different IDs (PLAN), so they are
+# recognized by PLAN_FAMILY: a digest that ignores timeouts, and is part of every new recovery ID.
 is_recovery_of_this_bundle() {
   local recovery_id="$1"
   [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ ]] \
     || [[ "${recovery_id}" =~ ^"${CLUSTER}-${RECOVERY_HOST}"-[0-9a-f]+-[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
 }
 
-# Sets PLAN, the bundle's ID, to the ID of the bundle that began the current recovery. Recovery directories are named
-# after PLAN. So a bundle that was recompiled with other timeouts needs the earlier ID to continue that recovery.
+# Lets a bundle that was recompiled with other timeouts continue the current recovery. Sets PLAN, this bundle's ID, to
+# the ID of the bundle that began the recovery, because the recovery's directory is named after that ID.
 use_bundle_id_of_current_recovery() {
   local directory
   directory=$(get_current_recovery_dir plan-recovery)
@@ -1719,9 +1721,9 @@ use_bundle_id_of_current_recovery() {
 }
 
 # == progress.sh
-# Works out how far a recovery has come on this host, from the marker files in the recovery's directory. Any one of
-# several files proves that a stage was reached. So a stage is not repeated if someone deletes a file by accident. The
-# file names of earlier releases are recognized too.
+# Works out how far a recovery has come on this host, from the marker files in the recovery's directory.
+# A stage leaves several marker files, and any one of them is enough. Deleting one by accident therefore does not make a
+# script repeat the stage. The file names that earlier releases used count too.
 
 # Succeeds if a recovery's directory shows that any of the given jobs has finished. A job is a script, such as `verify`.
 has_finished_job() {
@@ -1789,9 +1791,9 @@ get_recovery_stage() {
   fi
 }
 
-# Succeeds if phase 4 has allowed the Control Plane to start on this host. Phase 4 does so by creating the directory
-# joined/RECOVERY_ID for the start guard. Hosts that rejoin create that directory too. So this function also looks for
-# the marker file `source`, which only the recovery host has.
+# Succeeds if this is the recovery host, and phase 4 has allowed its Control Plane to start. Two things must exist:
+#   joined/RECOVERY_ID   the directory that the start guard requires. Phase 4 creates it, but so does a rejoining host
+#   source               a marker file that only the recovery host has
 has_allowed_restored_etcd_start() {
   local directory="$1"
   [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
@@ -1830,8 +1832,8 @@ has_started_restored_cluster() { has_recovery_stage started finished; }
 
 # == read-restore-plan.jq
 
-# Reads a restore plan. First prints the plan without its checksum field, so that the caller can verify the
-# checksum. Then prints a line NAME VALUE for each field that the phases use.
+# Converts a restore plan into lines for bash. Line 1 is the plan without its checksum, so that the caller
+# can recompute the checksum. Each further line is NAME VALUE, for a field that the phases use.
 jq_read_restore_plan() {
   jq '
     [inputs] | select(length == 1)[0]
@@ -1858,10 +1860,10 @@ load_phase_1_checkpoint() {
 
 # == guards.sh
 
-# Saves the fact that another server was seen with a leader, which means that the old cluster has gone on without this
-# host. The operator may power that server off next, and no probe would then show the fact. The argument is the revision
-# of this host's etcd data. A dry run saves the fact only if its restore plan may be applied later: with --save-plan, or
-# under an interactive recover.sh.
+# Writes a marker file which says that the old cluster has had a leader without this host. The file is needed because
+# the operator may power that leader off, and no later probe would see it. The argument is the revision of this host's
+# etcd data. A dry run writes the file only if its restore plan may be applied later: with --save-plan, or under an
+# interactive recover.sh.
 record_old_cluster_leader() {
   local revision="$1"
   if [[ -z "${revision}" ]]; then return 0; fi
@@ -1887,7 +1889,7 @@ exit_for_stale_plan() {
 }
 
 # == fencing.sh
-# No probe can tell a server that is off from one behind a network partition, so the operator has to say which it is.
+# Has the operator confirm that the lost servers are off. To a probe, a network partition looks the same as a power cut.
 
 # Exits unless the operator confirms that each unreachable server is off. This applies even with a saved restore plan,
 # because a server may have been switched on since the plan was saved. Sets HAS_WAITED if the operator was prompted.
@@ -1937,9 +1939,9 @@ confirm_fencing() {
 # Groups hosts by zone, so that the operator answers one question for each lost zone. The zones are read from plan.json
 # at run time, so that renaming a zone does not change any reviewed script.
 
-# Groups hosts for a prompt, and prints a line NAME HOST... for each group. Hosts that share a zone form a group named
-# after the zone. Every other host forms its own group, named after the host. (No host has a zone's name.) Without
-# plan.json, no host has a zone.
+# Groups hosts by zone for a prompt, and prints a line NAME HOST... for each group. NAME is the zone that the hosts
+# share. Any other host is a group by itself, and NAME is that host. Zones and hosts never have the same name. If
+# plan.json is missing, every host is a group by itself.
 group_hosts_by_zone() {
   local hosts="$1"
   local plan="${SELF%/*}/plan.json"
@@ -1962,9 +1964,9 @@ jq_group_by_zone() {
 
 # == compare-facts.jq
 
-# Reads two restore plans, and describes the first difference in what check.sh found on the hosts. Ignores
-# timestamps. Also ignores the list of databases, which is only used to predict the outcome. That list is read
-# from etcd, so any change to it also changes etcd's revision, which is compared.
+# Describes the first difference between two restore plans, comparing the facts that check.sh found on the
+# hosts. Ignores timestamps, and the list of databases, which only serves to predict the outcome. A change
+# to that list is still noticed, because it raises etcd's revision.
 jq_compare_facts() {
   jq '
     def describe_host: "\(.state // "unknown")\(if .revision then " at revision \(.revision)" else "" end)";
@@ -2019,7 +2021,7 @@ load_new_addresses() {
   for directory in "$@"; do
     if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
     while read -r host former address; do
-      # Skip a saved move if the inventory lacks the former address, because the bundle was then compiled after it.
+      # Apply a saved move only if the inventory still has the old address. Otherwise the bundle is newer than the move.
       if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then set_host_address "${host}" "${address}"; fi
     done <"${directory}/plan-recovery/addresses"
     break
@@ -2046,8 +2048,8 @@ require_valid_new_address() {
   elif ! is_same_ip_version "${address}" "${known%% *}"; then
     die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
   fi
-  # The new address must not belong to another machine. Hosts that shared an address are on the same machine, so they
-  # may move to the same new address.
+  # Reject an address of another machine. Two hosts with the same old address run on one machine, so they may share the
+  # new address too.
   machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
   for other in "${!ADDRESSES_OF[@]}"; do
     other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
@@ -2102,8 +2104,8 @@ list_address_changes() {
 die_offering_backups() {
   local problem="$1" backups="$2" file_revision="$3"
   local revision created path age best='' database="${DATA_DIR}/etcd/member/snap/db"
-  # etcd's database file is usually newer than any backup: without the write-ahead log, it lacks only the last few
-  # changes.
+  # Suggest etcd's database file, unless a backup is newer. The file is usually the newest, because it lacks only the
+  # last few changes, which are in etcd's write-ahead log.
   if [[ -n "${file_revision}" ]]; then
     info "Database file: revision ${file_revision}, intact: ${database}"
     revision="${backups%%$'\t'*}"
@@ -2160,7 +2162,7 @@ run_bundle_script() {
   if [[ -n "${given}" ]]; then mapfile -t options <<<"${given}"; fi
   EXIT_HOOKS+=(stop_child_scripts)
   run_child_script "${name%.sh}" "${script}" "${arguments[@]}" "${options[@]}" || status=$?
-  # Status 3 means that a dry run has passed. With any other failure, the child has already printed its own error.
+  # Status 3 is a success: the dry run has passed. On a failure, exit silently, as the child has printed its own error.
   if ((status != 0 && status != 3)); then exit "$((status == 1 ? 70 : status))"; fi
 }
 
@@ -2222,8 +2224,8 @@ exit_to_confirm_again() {
   exit 75
 }
 
-# Succeeds if the operator has confirmed this script's own effects in recover.sh. Fails in phases 2 to 4, which are
-# confirmed together with phase 1. Also fails in a child script, which is confirmed with its parent.
+# Succeeds if recover.sh has shown a confirmation prompt for this very script, and the operator has agreed. Phases 2 to
+# 4 have no prompt of their own, because phase 1's prompt covers them. Likewise, a parent's prompt covers its child.
 has_operator_confirmed_script() {
   can_prompt_operator && ! is_step_of_another_script && has_match -xF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
 }
@@ -2271,7 +2273,7 @@ record_events() {
     printf '%s\n' "${events}" >>"${EVENT_QUEUE}" || true
     return 0
   fi
-  # A colon after the script's name marks the line as an event, unlike an ordinary message that contains JSON.
+  # Put a colon after the script's name. That tells events apart from ordinary log messages that contain JSON.
   while IFS= read -r event; do LOG_NAME="${LOG_NAME}:" log "${event}"; done <<<"${events}" || true
   flush_to_disk "${LOG_FILE}" || true
   # Errors are not sent to syslog, because they may quote database rows, and syslog has more readers than our log.
@@ -2299,7 +2301,7 @@ report_data_loss() {
 # prints a value returns an error, and a yes/no function aborts the script. Yes/no functions check the status of every
 # command themselves, because bash disables `set -e` inside a condition.
 
-# Exits after a failed command, as `set -e` would. A subshell only exits, and its parent shell reports the failure.
+# Ends the script after a failed command, as `set -e` would. A subshell exits silently: the main shell prints the error.
 abort() {
   local status="$?"
   if ((status == 0)); then status=1; fi
@@ -2348,9 +2350,9 @@ has_exit_status() {
   ((actual == expected)) || return "${actual}"
 }
 
-# Succeeds if a program has worked, even if its answer was negative, such as "not found". Fails on a malfunction. The
-# first argument is a regular expression for the negative answers. It is matched against "STATUS OUTPUT" in lower case.
-# A system error, such as a full disk, is always a malfunction, even if the program also reports invalid input.
+# Tells a program's answer (even "not found") from a malfunction, and succeeds for an answer. The regex `no` matches the
+# failures that are answers. It is tested on the exit status, a space and the lower-case output. A system error, such as
+# a full disk, is always a malfunction, even if `no` matches too.
 has_valid_answer() {
   local no="$1" status="$2" output="$3"
   if ((status == 0)); then return 0; fi
@@ -2374,8 +2376,8 @@ is_permission_or_io_error() {
   [[ "${output,,}" =~ ${pattern} ]]
 }
 
-# Exits with the error message of a program that failed unexpectedly. Returns the status instead if the program was
-# killed, timed out or printed nothing. The partial output of such a program is not shown, because it may have secrets.
+# Reports a program's unexpected failure, and exits. If the program was killed, timed out or printed nothing, this only
+# returns the program's status. Partial output is never shown, because it may contain secrets.
 report_program_failure() {
   local command="$1" status="$2" output="$3"
   if ((status > 128 || status == 124)) || [[ -z "${output}" ]]; then return "${status}"; fi
@@ -2386,8 +2388,8 @@ report_program_failure() {
   die 1 "${command} failed: ${output:0:500} (status ${status})" 'correct the cause, then run this script again'
 }
 
-# Reports a program's failure as an error, unless the failure only means "no". The first argument is a regular
-# expression that matches "STATUS OUTPUT" for such a negative answer (see has_valid_answer).
+# Exits with an error if a program has malfunctioned. A failure that is just an answer, such as "not found", is ignored.
+# The regex `no` matches such failures: see has_valid_answer.
 report_if_malfunction() {
   local no="$1" command="$2" status="$3" output="$4"
   has_valid_answer "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
@@ -2403,7 +2405,7 @@ is_successful() {
   ((status == 0))
 }
 
-# Runs a command and prints its output. Ignores a failure if "STATUS OUTPUT" matches the regex in the first argument.
+# Runs a command and prints its output. Tolerates the failures that match the regex `no`, such as "1 .*not found".
 get_output_allowing_failure() {
   local no="$1" command=("${@:2}")
   local output status=0
@@ -2446,9 +2448,9 @@ flush_tree_to_disk() {
 # == heartbeat.sh
 # Prints "Still working" whenever a script has printed nothing for a while, so that it does not appear to hang.
 
-# Starts the background process that prints "Still working", unless a parent script has already done so. The process is
-# started from a subshell, because a direct child, even a disowned one, could make `wait` hang. When bash misses the
-# exit of a job, it keeps waiting as long as any child is left.
+# Starts the background process that prints "Still working", unless a parent script has already done so.
+# A subshell starts it, so that it is not a child of this script. A child, even a disowned one, could make `wait` hang:
+# if bash misses the exit of a job, `wait` blocks until all children have exited.
 start_heartbeat() {
   if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then return 0; fi
   mkfifo -- "${SCRATCH}/heartbeat"
@@ -2461,8 +2463,8 @@ start_heartbeat() {
   export PLAN_HEARTBEAT_FD
 }
 
-# Kills the process that prints "Still working", and waits for it to exit. The exit is detected by /proc/PID/cwd, which
-# disappears at once. The PID itself may remain for seconds, until init reaps the process.
+# Kills the process that prints "Still working", and waits for it to exit. Watches /proc/PID/cwd, which disappears as
+# soon as the process exits. /proc/PID itself can remain for seconds, until init reaps the process.
 stop_heartbeat() {
   local deadline=$((SECONDS + 3))
   if [[ -z "${HEARTBEAT_PID:-}" ]]; then return 0; fi
@@ -2608,8 +2610,8 @@ probe_port() {
   echo "${best}"
 }
 
-# Prints `open`, `refused` or `silent` (no answer) for a port. Fails if the error is on this machine. Printing `silent`
-# would be unsafe then, because a server that has quorum would appear to be down.
+# Connects to a port, and prints `open`, `refused` or `silent` (no answer). If a fault on this machine prevents the
+# attempt, fails instead of printing `silent`. Otherwise a server that has quorum could appear to be down.
 probe_ip_address() {
   local ip_address="$1" port="$2" seconds="$3"
   local error status=0
@@ -2627,8 +2629,8 @@ probe_ip_address() {
   fi
 }
 
-# Succeeds if a connection error means that the address is unreachable. The error "Cannot assign" counts only for IPv6,
-# where it usually means that IPv6 is disabled here. For IPv4, it means that this machine has run out of ports.
+# Succeeds if a connection error means that the address is unreachable. "Cannot assign requested address" counts only
+# for IPv6, where it usually means that IPv6 is disabled here. For IPv4, it means that this machine has no free ports.
 is_unreachable_error() {
   local address="$1" error="${2,,}"
   local network='unreachable|no route|is down|timed out|reset|protocol|not supported|invalid argument'
@@ -2669,9 +2671,9 @@ http_request() {
     --max-time "$((seconds * factor))" "${resolved[@]}" "${@:2}"
 }
 
-# Succeeds if the last curl command failed because of the server, the network or a certificate. Other failures, such as
-# a full disk, say nothing about the server. A local certificate that curl cannot read also counts. That is common on a
-# new machine or after a power cut, and must not stop the scripts that join the machine to the cluster.
+# Succeeds if the last curl command failed because of the server, the network or a certificate. That includes a local
+# certificate that curl cannot read, which is common on a new machine or after a power cut, and must not stop the
+# machine from joining the cluster. Fails for other local errors, such as a full disk: they say nothing about a server.
 is_http_or_network_error() {
   local status="$?"
   case "${status}" in
@@ -2812,8 +2814,8 @@ request_prompt_for_option() {
   add_to_summary "Request: ${flag} ${suggestion}"
 }
 
-# Prints a problem and exits, so that recover.sh asks the operator for the value of a missing option. Returns instead if
-# the option was given, or if recover.sh cannot prompt. The caller must then report the problem as an error.
+# Has recover.sh ask the operator for a missing option: prints the problem, requests the prompt, and exits.
+# Does nothing if the option was given, or if recover.sh cannot prompt. The caller must then report an error itself.
 exit_to_prompt_for_option() {
   local problem="$1" flag="$2" suggestion="$3"
   if ! can_prompt_operator || [[ -n "${OPTIONS["${flag}"]:-}" ]]; then return 0; fi
@@ -2847,10 +2849,10 @@ report_error() {
 }
 
 # == processes.sh
-# Ends the background jobs when a script exits. Their subshells are ended too, because a job does not forward signals.
+# Ends a script's background jobs when it exits. Also ends their child processes, because jobs do not forward signals.
 
-# Terminates all background jobs. All their processes are suspended first. Otherwise one of them could start a new
-# process, or report the termination of another as a failure.
+# Terminates all background jobs and their child processes. Every process is suspended first. A running process could
+# otherwise start a new child, or report an error when its child is terminated.
 stop_background_jobs() {
   local running pid frozen
   local -a pids
@@ -2942,7 +2944,7 @@ add_sudo() {
 
 # == swarm/sudo.sh
 
-# Prints a pattern for the commands that manage services, which need root.
+# Prints a regex for the commands that manage services. Advice to the operator shows such commands with sudo.
 get_service_command_pattern() {
   printf '%s\n' 'systemctl |docker (config|exec|info|kill|load|login|logs|network|node|pull|rmi|secret|service|stack|swarm|tag)\b'
 }
@@ -2956,7 +2958,7 @@ get_service_command_pattern() {
 # Rule: once sudo has lost the operator's terminal, a script stops printing, and cancels any prompt. The log still gets
 # every line.
 
-# Exports the PID of sudo in PLAN_TERMINAL_RELAY. sudo is taken to be the nearest ancestor process on another terminal.
+# Exports sudo's PID as PLAN_TERMINAL_RELAY. Assumes that sudo is the nearest ancestor process with another terminal.
 find_sudo_process() {
   local pid="$$" own_terminal='' parent terminal
   if [[ -n "${PLAN_TERMINAL_RELAY:-}" || ! -t 3 ]]; then return 0; fi
@@ -3058,7 +3060,7 @@ wait_for() {
   poll_until "${limit}" "${subject}" "${@:4}" || die_suggesting_longer_wait "${limit}" "${subject}" "${way_out}"
 }
 
-# Exits with a timeout error. Suggests a longer wait with --wait-factor first, and the argument `way_out` second.
+# Exits with a timeout error that suggests --wait-factor. `way_out` says what to do if the longer wait times out too.
 die_suggesting_longer_wait() {
   local limit=$(($1 * ${WAIT_FACTOR:-1})) subject="$2" way_out="$3"
   die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" \
@@ -3115,8 +3117,8 @@ use_bundled_tools() {
   info "This copy of the bundle has no tools/${architecture}: using this host's tools"
 }
 
-# Verifies the checksums of the bundled tools. Hashing takes about a second, which would prolong the outage in phases 2
-# to 4. So a script skips the hashing if its parent, such as recover.sh, has done it and no file has changed since.
+# Verifies the checksums of the bundled tools. Skips the check if a parent script, such as recover.sh, has made it and
+# no tool has changed since. Hashing takes about a second, which would prolong the outage in each of phases 2 to 4.
 require_bundled_tool_checksums() {
   local folder="$1" architecture="$2" expected="$3"
   local files found
@@ -3170,8 +3172,8 @@ require_commands() {
   done
 }
 
-# Exits if any of the programs below is BusyBox's version, which lacks options that the scripts use. This check runs
-# first, because BusyBox's errors would otherwise look like a lock conflict or a damaged file.
+# Exits if a standard program, such as flock or gzip, is BusyBox's version, which lacks options that the scripts use.
+# This check runs first, because BusyBox's errors would otherwise look like a lock conflict or a damaged file.
 require_no_busybox() {
   local busybox name path
   local -a applets=()
@@ -3217,16 +3219,16 @@ step() {
   shift
   print_review_section_title # the previous step may have run a script that printed another title
   record_event step title="${title}"
-  # Hide a leading step number such as 2.3, which could be confused with a script's number on screen. The log keeps the
-  # number, because `plan explain` and `plan record` need it.
+  # Hide a leading step number such as 2.3, because the operator could mistake it for the number in a script's name. The
+  # log keeps the step number, because `plan explain` and `plan record` need it.
   if [[ "${title}" =~ ^([1-8]\.[1-4][a-f]?,?\ )+ ]]; then title="${title#"${BASH_REMATCH[0]}"}"; fi
   if is_dry_run; then
     print_dry_run_detail "  ${title}"
     for line in "${plan[@]}"; do print_dry_run_detail "    ${line}"; done
     if ((${#plan[@]} == 0)); then show_planned_changes "$*"; fi
   else
-    # Under recover.sh, cut the title off at the word "If". The rest describes an action that may not be needed, and
-    # the step prints its own message if it takes that action.
+    # A title may end in a sentence such as "If a promotion is unfinished, ...". Under recover.sh, hide that sentence.
+    # Its action may not be needed, and the step prints its own message if it is.
     if is_run_by_recover_sh; then line="${title%%If *}"; else line="${title}"; fi
     if [[ -n "${line}" ]]; then print_line "${line%. }"; fi
     for line in "${plan[@]}"; do info "  ${line}"; done

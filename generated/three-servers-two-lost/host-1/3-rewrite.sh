@@ -236,9 +236,9 @@ stop_restored_etcd() {
 
 # == changes.sh
 
-# Prints the changes that this script may make, with current addresses and values filled in. Pass a step's command to
-# print only that step's changes, or '' to print all changes with their conditions. A dry run needs no conditions,
-# because it shows only the steps that would run.
+# Prints the changes that this script may make, with current addresses and values filled in. Given '', prints every
+# change with the conditions under which it happens. Given a step's command, prints only that step's changes, for a dry
+# run. The conditions are then left out, because a dry run shows only the steps that would run.
 # Each row of CHANGES is FUNCTION|OPTION|CONDITIONS|CHANGE. A row with an OPTION is skipped unless that flag was given.
 show_planned_changes() {
   local step_command="$1"
@@ -275,10 +275,10 @@ fill_in_variables() {
 }
 
 # == new-addresses.sh
-# A host has "moved" if its IP address differs from the inventory's. Each script first writes the new addresses into its
-# variables, so that other functions need not handle moves.
+# A host has "moved" if its IP address differs from the inventory's. Each script begins by putting the new addresses
+# into its address variables. The rest of the script can then ignore moves.
 #
-# A script learns of moves from --address and --moved, from the API's list of hosts, and from plan-recovery/addresses.
+# A script learns of moves from --address, --moved, the API's list of hosts, and the file plan-recovery/addresses.
 # Each script saves the known moves in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
 
 has_any_address_changed() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
@@ -443,9 +443,9 @@ get_etcd_key_prefix() {
 
 # == snapshot.sh
 
-# Refuses a restored backup if etcd had raised a CORRUPT alarm about the member that was backed up. The check waits
-# until phase 3, because only a running etcd can list alarms. If the backup does not name its member, every CORRUPT
-# alarm counts. That applies to bare snapshots, and to archives of earlier releases.
+# Exits if the restored backup contains a CORRUPT alarm about the etcd member that it was taken from. Bare snapshots and
+# archives of earlier releases do not name that member, so any CORRUPT alarm in them counts. This check runs as late as
+# phase 3, because only a running etcd can list alarms.
 require_restored_backup_not_corrupt() {
   local alarms="$1"
   local source member=''
@@ -571,10 +571,10 @@ read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
 
 die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
 
-# Prints one JSON object with this bundle's etcd keys, Patroni's keys and the Control Plane's instances, or exits. All
-# are read at the same etcd revision. Any arguments are further key prefixes to read. See jq_decode_records. Looking up
-# the Control Plane's key prefix takes another etcd login. So the first attempt assumes KEY_ROOT, which is usually
-# empty, and the prefix is looked up only if that attempt fails.
+# Prints the databases' state in etcd as one JSON object (see jq_decode_records), or exits. It has the recovery's keys,
+# Patroni's keys and the Control Plane's instances, all at one revision. Arguments are further key prefixes to read.
+# The first attempt assumes that the Control Plane's keys begin with KEY_ROOT, which is usually empty. Their real prefix
+# is looked up only if that attempt fails, because the lookup costs another etcd login.
 # shellcheck disable=SC2120  # most callers need no further prefix
 read_etcd_database_state() {
   local records root
@@ -620,8 +620,8 @@ jq_decode_records() {
       + ([("accepted baselines cleared holds losses promotions quarantine removed repairs restore retired schemas",
           "set-up timelines verdicts" | . / " ")[]
         as $folder | {($folder): below("plan-recovery/\($folder)/")}] | add)
-    # Ignore a quarantine whose saved creation time differs from the instance'\''s. An instance that was removed and
-    # added again has the same id, but must not inherit the old quarantine.
+    # Keep a quarantine only if the `created_at` saved with it matches the instance'\''s. An instance that was
+    # removed and added again has the same id, but must not inherit the old quarantine.
     | .quarantine as $records | .quarantine = [.instances[] | ($records[.id] | values) as $record
       | select($record.created_at == .created_at) | . + $record]' "$@"
 }
@@ -681,8 +681,8 @@ is_restored_from_backup() { [[ "$(<"${RUN_DIR}/source")" != "${DATA_DIR}/etcd" ]
 # Reason: Patroni does not start Postgres until it can read etcd, so the data stays untouched however the host comes
 # back.
 
-# Quarantines an instance: revokes its etcd role, so that Patroni cannot start it. Also saves the argument `record` in
-# etcd: {timeline, position, history}, the end of the primary's WAL. Before the instance may rejoin, its own WAL is
+# Quarantines an instance: revokes its etcd role, so that Patroni cannot start it. `record` says where the primary's WAL
+# ends, as {timeline, position, history}, and is saved in etcd. Before the quarantined instance may rejoin, its WAL is
 # checked for commits beyond that point.
 quarantine_instance() {
   local instance="$1" record="$2"
@@ -690,8 +690,8 @@ quarantine_instance() {
   id=$(jq -r .id <<<"${instance}")
   record=$(jq -c --argjson instance "${instance}" '.created_at = $instance.created_at' <<<"${record}")
   roles=$(get_etcd_roles "instance-${id}")
-  # An instance without its etcd role is already quarantined, so keep the WAL position that was saved the first time.
-  # That position is lower, so the later check for extra commits reads more of the instance's WAL.
+  # An instance without its etcd role is already quarantined. Keep the WAL position that was saved back then: it is
+  # lower, so the search for commits that only this instance has will start earlier.
   if ! is_listed "instance-${id}" "${roles}"; then return 0; fi
   # Change: etcdctl put plan-recovery/quarantine/<instance> ...
   run etcdctl_timed put "plan-recovery/quarantine/${id}" "${record}"
@@ -821,16 +821,16 @@ exit_if_done() {
 }
 
 # Succeeds if this bundle may continue the recovery with the given ID. The recovery must have begun on RECOVERY_HOST,
-# with this bundle or with a bundle that differs only in its timeouts. Changing a timeout changes a bundle's ID (PLAN),
-# but not its digest PLAN_FAMILY. So each new recovery ID includes that digest.
+# with this bundle or with one that differs only in its timeouts. Such bundles have different IDs (PLAN), so they are
+# recognized by PLAN_FAMILY: a digest that ignores timeouts, and is part of every new recovery ID.
 is_recovery_of_this_bundle() {
   local recovery_id="$1"
   [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ ]] \
     || [[ "${recovery_id}" =~ ^"${CLUSTER}-${RECOVERY_HOST}"-[0-9a-f]+-[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
 }
 
-# Sets PLAN, the bundle's ID, to the ID of the bundle that began the current recovery. Recovery directories are named
-# after PLAN. So a bundle that was recompiled with other timeouts needs the earlier ID to continue that recovery.
+# Lets a bundle that was recompiled with other timeouts continue the current recovery. Sets PLAN, this bundle's ID, to
+# the ID of the bundle that began the recovery, because the recovery's directory is named after that ID.
 use_bundle_id_of_current_recovery() {
   local directory
   directory=$(get_current_recovery_dir plan-recovery)
@@ -852,8 +852,8 @@ select_latest_recovery_dir() {
   RUN_DIR="plan-recovery/${PLAN}-${latest}"
 }
 
-# Sets RUN_DIR to the directory of the latest recovery on this host, provided that this bundle began it. Otherwise uses
-# this bundle's highest-numbered recovery directory.
+# Sets RUN_DIR to the directory of this host's most recent recovery. If another bundle began that recovery, or if there
+# is none, uses the highest-numbered recovery directory of this bundle instead.
 select_current_recovery_dir() {
   use_bundle_id_of_current_recovery
   RUN_DIR=$(get_current_recovery_dir plan-recovery)
@@ -869,9 +869,9 @@ require_matching_recovery_number() {
 }
 
 # == progress.sh
-# Works out how far a recovery has come on this host, from the marker files in the recovery's directory. Any one of
-# several files proves that a stage was reached. So a stage is not repeated if someone deletes a file by accident. The
-# file names of earlier releases are recognized too.
+# Works out how far a recovery has come on this host, from the marker files in the recovery's directory.
+# A stage leaves several marker files, and any one of them is enough. Deleting one by accident therefore does not make a
+# script repeat the stage. The file names that earlier releases used count too.
 
 # Succeeds if a recovery's directory shows that any of the given jobs has finished. A job is a script, such as `verify`.
 has_finished_job() {
@@ -939,9 +939,9 @@ get_recovery_stage() {
   fi
 }
 
-# Succeeds if phase 4 has allowed the Control Plane to start on this host. Phase 4 does so by creating the directory
-# joined/RECOVERY_ID for the start guard. Hosts that rejoin create that directory too. So this function also looks for
-# the marker file `source`, which only the recovery host has.
+# Succeeds if this is the recovery host, and phase 4 has allowed its Control Plane to start. Two things must exist:
+#   joined/RECOVERY_ID   the directory that the start guard requires. Phase 4 creates it, but so does a rejoining host
+#   source               a marker file that only the recovery host has
 has_allowed_restored_etcd_start() {
   local directory="$1"
   [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
@@ -1092,8 +1092,8 @@ require_host_address() {
   require_hairpin_nat
 }
 
-# Exits if /etc/machine-id differs from the inventory's ID for this host. There are two exceptions, both for replacement
-# machines. A machine without credentials is not checked, and the ID saved by record_machine_id is accepted too.
+# Exits if /etc/machine-id differs from the inventory's ID for this host. A replacement machine passes in two cases: it
+# has no etcd credentials yet, or record_machine_id has saved its ID.
 require_machine_id() {
   local actual='missing' recorded='none'
   if [[ -z "${MACHINE_ID}" ]] || ! has_generated_config .; then return; fi
@@ -1182,8 +1182,8 @@ print_nat_advice() {
 }
 
 # Exits unless this machine can connect to its own translated address (hairpin NAT). The scripts reach this host's API
-# and etcd at that address, but not every router supports such connections. A refused connection passes if the API's
-# port is closed on loopback too, because the Control Plane is then simply stopped.
+# and etcd at that address, but not every router supports such connections. If the connection is refused, tries the
+# API's port on loopback. If that port is closed too, the check passes, because the Control Plane is simply stopped.
 require_hairpin_nat() {
   local port
   port=$(probe_port "${API_URL}")
@@ -1206,7 +1206,7 @@ require_hairpin_nat() {
 # differ. They never change the restore plan: only a new run of check.sh does that.
 
 # Exits unless phase 1 ran in the last hour and since the last boot, the Control Plane is still stopped, the original
-# data is unchanged, and nobody else is recovering. Loads the restore plan that phase 1 has applied.
+# data is unchanged, and this is the only recovery. Also loads the restore plan that phase 1 has applied.
 require_restore_plan_still_valid() {
   local addresses original digest
   local fix="run ${PREPARE_SCRIPT} again; it keeps the work done so far"
@@ -1260,8 +1260,8 @@ probe_surviving_server() {
 
 # Exits unless the other servers still have no leader and no majority, and none has newer data. Each of phases 2 to 4
 # repeats this check, because a fenced host may have come back.
-# The argument is the connection timeout, usually 0.3 s to keep the outage short. Before other hosts can reach the
-# restored data, a phase uses the longer default instead, which gives TCP time to resend a lost packet.
+# The argument is the connection timeout, usually 0.3 s to keep the outage short. It is omitted just before other hosts
+# can reach the restored data. The default timeout is longer, so TCP has time to resend a lost packet.
 require_no_other_cluster() {
   local seconds="${1:-}" revision
   assess_quorum_of_servers "${OTHER_SERVERS[*]}" "${seconds}"
@@ -1277,10 +1277,10 @@ require_no_other_cluster() {
   fi
 }
 
-# Saves the fact that another server was seen with a leader, which means that the old cluster has gone on without this
-# host. The operator may power that server off next, and no probe would then show the fact. The argument is the revision
-# of this host's etcd data. A dry run saves the fact only if its restore plan may be applied later: with --save-plan, or
-# under an interactive recover.sh.
+# Writes a marker file which says that the old cluster has had a leader without this host. The file is needed because
+# the operator may power that leader off, and no later probe would see it. The argument is the revision of this host's
+# etcd data. A dry run writes the file only if its restore plan may be applied later: with --save-plan, or under an
+# interactive recover.sh.
 record_old_cluster_leader() {
   local revision="$1"
   if [[ -z "${revision}" ]]; then return 0; fi
@@ -1289,8 +1289,8 @@ record_old_cluster_leader() {
   run write_file plan-recovery/leader-seen <<<"${revision}"
 }
 
-# Succeeds if this host's etcd data may be out of date, although the restore plan treats it as current. That is so if
-# the old cluster was seen with a leader (record_old_cluster_leader), and this host's revision has not risen since.
+# Succeeds if the old cluster has gone on without this host, so that this host's etcd data may be out of date. The
+# evidence is the marker file of record_old_cluster_leader. It counts only until this host's revision has risen.
 has_seen_old_cluster_leader() {
   [[ -n "${RESTORE[currentRevision]:-}" && -e plan-recovery/leader-seen ]] \
     && ((RESTORE[currentRevision] <= $(<plan-recovery/leader-seen)))
@@ -1324,8 +1324,8 @@ is_planned() {
   is_listed "${step}" "${RESTORE[steps]}"
 }
 
-# Exits unless the restore plan is from this boot, and has not expired. The plan expires an hour after an event, such as
-# phase 1. The arguments are the event's name, the uptime at the event, and the fix to suggest.
+# Exits unless the restore plan is from this boot, and has not expired. It expires an hour after `event`, which is the
+# check or phase 1. `since` is the system's uptime at that event, and `fix` is the advice for the error message.
 require_unexpired_plan() {
   local event="$1" since="$2" fix="$3"
   local uptime
@@ -1348,8 +1348,8 @@ format_new_addresses() {
 
 # == read-restore-plan.jq
 
-# Reads a restore plan. First prints the plan without its checksum field, so that the caller can verify the
-# checksum. Then prints a line NAME VALUE for each field that the phases use.
+# Converts a restore plan into lines for bash. Line 1 is the plan without its checksum, so that the caller
+# can recompute the checksum. Each further line is NAME VALUE, for a field that the phases use.
 jq_read_restore_plan() {
   jq '
     [inputs] | select(length == 1)[0]
@@ -1375,7 +1375,7 @@ load_new_addresses() {
   for directory in "$@"; do
     if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
     while read -r host former address; do
-      # Skip a saved move if the inventory lacks the former address, because the bundle was then compiled after it.
+      # Apply a saved move only if the inventory still has the old address. Otherwise the bundle is newer than the move.
       if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then set_host_address "${host}" "${address}"; fi
     done <"${directory}/plan-recovery/addresses"
     break
@@ -1402,8 +1402,8 @@ require_valid_new_address() {
   elif ! is_same_ip_version "${address}" "${known%% *}"; then
     die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
   fi
-  # The new address must not belong to another machine. Hosts that shared an address are on the same machine, so they
-  # may move to the same new address.
+  # Reject an address of another machine. Two hosts with the same old address run on one machine, so they may share the
+  # new address too.
   machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
   for other in "${!ADDRESSES_OF[@]}"; do
     other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
@@ -1445,8 +1445,8 @@ has_moved() {
   [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
 }
 
-# Succeeds if this host has moved, or --address was given. Its certificates and configuration may then have an old IP
-# address. --address counts even if it matches the inventory, because the inventory may be newer than those files.
+# Succeeds if this host's certificates and configuration may have an old IP address: the host has moved, or --address is
+# given. --address counts even if it matches the inventory, because the inventory may be newer than those files.
 has_own_address_changed() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
 
 # Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host whose IP address differs from the one in the inventory.
@@ -1565,7 +1565,7 @@ probe_docker_command_effect() {
   esac
 } 2>/dev/null
 
-# Prints the second argument if a Swarm service exists, and the third if it does not. Fails if Docker cannot tell.
+# Checks whether a Swarm service exists, and prints the word `if_present` or `if_absent`. Fails if Docker cannot tell.
 probe_service_existence() {
   local service="$1" if_present="$2" if_absent="$3"
   local error
@@ -1648,7 +1648,7 @@ assess_quorum_from_probes() {
 }
 
 # Exits unless etcd has stopped at the former address of every server that has moved.
-# Then probes the given servers, and decides whether quorum is lost. The second argument is the connection timeout.
+# Then probes the given servers, and decides whether quorum is lost. `seconds` is the connection timeout.
 assess_quorum_of_servers() {
   local servers="$1" seconds="${2:-}"
   require_no_etcd_at_old_addresses "${seconds}"
@@ -1714,8 +1714,8 @@ require_no_newer_data_elsewhere() {
 # == former-addresses.sh
 # Finds etcd members and certificates that still use a host's old IP address after that address has changed.
 
-# Exits unless etcd has stopped at the former address of every server that has moved. The machine at that address could
-# still be running the old cluster. The other checks would miss that machine, because they probe only the new address.
+# Exits unless etcd has stopped at each moved server's old IP address. A machine at the old address could still be
+# running the old cluster. The other checks would miss that machine, because they probe only the new address.
 require_no_etcd_at_old_addresses() {
   local seconds="${1:-1.3}" # allows for one lost packet
   local host former url listening fix
@@ -1812,7 +1812,7 @@ probe_server() {
   echo unreachable
 }
 
-# Prints the state of a server that has an open port, in the format of probe_server.
+# Does the work of probe_server for one address with an open port: prints the server's state, such as `serving`.
 probe_server_at_urls() {
   local api_url="$1" client_url="$2" peer_url="$3"
   local has_leader api_state='silent' voters revision
@@ -1831,7 +1831,7 @@ probe_server_at_urls() {
   fi
 }
 
-# Probes servers in parallel, and sets STATE_OF, REVISION_OF, VOTERS_OF and HAS_LEADER_OF for each.
+# Probes servers in parallel. Stores the results by host in STATE_OF, REVISION_OF, VOTERS_OF and HAS_LEADER_OF.
 probe_etcd_servers() {
   local servers="$1" seconds="${2:-}"
   local answers host state revision voters has_leader
@@ -1848,7 +1848,7 @@ probe_etcd_servers() {
   done <<<"${answers}"
 }
 
-# Prints a server's name, followed by its state from probe_server.
+# Probes a server, and prints its name and state on one line, such as `host-2 serving`.
 describe_server() {
   local seconds="$1" host="$2"
   printf '%s ' "${host}"
@@ -1890,9 +1890,9 @@ probe_api() {
 
 # == assess-server-probes.jq
 
-# Decides whether quorum is lost. Reads a line ID STATE VOTING_MEMBERS for each server. Prints
-# RESULT;SERVERS;TALLY. RESULT is a word such as `lost` or `kept`, and SERVERS are the servers that cause it.
-# TALLY is a phrase that says how many voting members can run.
+# Decides whether quorum is lost. Reads one line for each server: ID STATE VOTING_MEMBERS. Prints the
+# verdict, the servers on which it is based, and a phrase for the operator. For example:
+#   lost;host-1;1 of 3 voting members can run, 2 required
 jq_assess_server_probes() {
   jq '
     # The rule that decides whether quorum is lost, for phases 1 to 4 and triage.sh.
@@ -1900,6 +1900,7 @@ jq_assess_server_probes() {
     # The input lists every server as {id, state, voters}. `state` is a result of probe_server, or `startable` for a
     # stopped member with intact data. `voters` is the list of voting members that the server reports, or null.
 
+    # Returns how many members of the input list make a majority.
     def quorum_size: length / 2 | floor + 1;
     # Returns the IDs of the servers that are in any of the given states.
     def ids_in(states): map(select(.state | IN(states)).id);
@@ -1910,8 +1911,8 @@ jq_assess_server_probes() {
     # Returns the voting members that are not in the inventory.
     def list_unknown_voters: (reported_voter_lists | add | unique) - map(.id) - ["(unstarted)"];
 
-    # Counts the voting members that can run. Servers may report different member lists, and quorum is lost only
-    # if no list has a majority. So this uses the list that is closest to a majority.
+    # Counts the voting members that can run. If the servers report different member lists, this uses the list
+    # with the best chance of a majority. A majority in any one list means that quorum is not lost.
     def count_voters:
       ids_in("running", "startable") as $can_run
       | reported_voter_lists
@@ -1919,9 +1920,9 @@ jq_assess_server_probes() {
         | .missing = .required - (.available | length))
       | min_by(.missing);
 
-    # Decides whether quorum is lost. `hosts` lists the servers that cause the verdict. The verdict `lost`
-    # requires:
-    # - No server has a leader, or may have one.
+    # Decides whether quorum is lost. Returns the `verdict`, and in `hosts` the servers that it is based on.
+    # The verdict is `lost` only if all of these are true:
+    # - No server reports a leader, and no server'\''s state is `unknown`.
     # - Every voting member is in the inventory.
     # - Too few members can run to elect a leader.
     def assess_quorum:
@@ -1974,7 +1975,7 @@ run_bundle_script() {
   if [[ -n "${given}" ]]; then mapfile -t options <<<"${given}"; fi
   EXIT_HOOKS+=(stop_child_scripts)
   run_child_script "${name%.sh}" "${script}" "${arguments[@]}" "${options[@]}" || status=$?
-  # Status 3 means that a dry run has passed. With any other failure, the child has already printed its own error.
+  # Status 3 is a success: the dry run has passed. On a failure, exit silently, as the child has printed its own error.
   if ((status != 0 && status != 3)); then exit "$((status == 1 ? 70 : status))"; fi
 }
 
@@ -2074,8 +2075,8 @@ has_generated_config() {
 # Makes sure that the operator has confirmed each effect of a script, such as "host-2 is removed". recover.sh shows the
 # effects that a dry run finds. With --apply, the script works them out again, and stops if one is new.
 
-# Succeeds if the operator has confirmed this script's own effects in recover.sh. Fails in phases 2 to 4, which are
-# confirmed together with phase 1. Also fails in a child script, which is confirmed with its parent.
+# Succeeds if recover.sh has shown a confirmation prompt for this very script, and the operator has agreed. Phases 2 to
+# 4 have no prompt of their own, because phase 1's prompt covers them. Likewise, a parent's prompt covers its child.
 has_operator_confirmed_script() {
   can_prompt_operator && ! is_step_of_another_script && has_match -xF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
 }
@@ -2117,7 +2118,7 @@ record_events() {
     printf '%s\n' "${events}" >>"${EVENT_QUEUE}" || true
     return 0
   fi
-  # A colon after the script's name marks the line as an event, unlike an ordinary message that contains JSON.
+  # Put a colon after the script's name. That tells events apart from ordinary log messages that contain JSON.
   while IFS= read -r event; do LOG_NAME="${LOG_NAME}:" log "${event}"; done <<<"${events}" || true
   flush_to_disk "${LOG_FILE}" || true
   # Errors are not sent to syslog, because they may quote database rows, and syslog has more readers than our log.
@@ -2138,7 +2139,7 @@ log_change() {
 # prints a value returns an error, and a yes/no function aborts the script. Yes/no functions check the status of every
 # command themselves, because bash disables `set -e` inside a condition.
 
-# Exits after a failed command, as `set -e` would. A subshell only exits, and its parent shell reports the failure.
+# Ends the script after a failed command, as `set -e` would. A subshell exits silently: the main shell prints the error.
 abort() {
   local status="$?"
   if ((status == 0)); then status=1; fi
@@ -2194,9 +2195,9 @@ has_exit_status() {
   ((actual == expected)) || return "${actual}"
 }
 
-# Succeeds if a program has worked, even if its answer was negative, such as "not found". Fails on a malfunction. The
-# first argument is a regular expression for the negative answers. It is matched against "STATUS OUTPUT" in lower case.
-# A system error, such as a full disk, is always a malfunction, even if the program also reports invalid input.
+# Tells a program's answer (even "not found") from a malfunction, and succeeds for an answer. The regex `no` matches the
+# failures that are answers. It is tested on the exit status, a space and the lower-case output. A system error, such as
+# a full disk, is always a malfunction, even if `no` matches too.
 has_valid_answer() {
   local no="$1" status="$2" output="$3"
   if ((status == 0)); then return 0; fi
@@ -2220,8 +2221,8 @@ is_permission_or_io_error() {
   [[ "${output,,}" =~ ${pattern} ]]
 }
 
-# Exits with the error message of a program that failed unexpectedly. Returns the status instead if the program was
-# killed, timed out or printed nothing. The partial output of such a program is not shown, because it may have secrets.
+# Reports a program's unexpected failure, and exits. If the program was killed, timed out or printed nothing, this only
+# returns the program's status. Partial output is never shown, because it may contain secrets.
 report_program_failure() {
   local command="$1" status="$2" output="$3"
   if ((status > 128 || status == 124)) || [[ -z "${output}" ]]; then return "${status}"; fi
@@ -2232,8 +2233,8 @@ report_program_failure() {
   die 1 "${command} failed: ${output:0:500} (status ${status})" 'correct the cause, then run this script again'
 }
 
-# Reports a program's failure as an error, unless the failure only means "no". The first argument is a regular
-# expression that matches "STATUS OUTPUT" for such a negative answer (see has_valid_answer).
+# Exits with an error if a program has malfunctioned. A failure that is just an answer, such as "not found", is ignored.
+# The regex `no` matches such failures: see has_valid_answer.
 report_if_malfunction() {
   local no="$1" command="$2" status="$3" output="$4"
   has_valid_answer "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
@@ -2249,7 +2250,7 @@ is_successful() {
   ((status == 0))
 }
 
-# Runs a command and prints its output. Ignores a failure if "STATUS OUTPUT" matches the regex in the first argument.
+# Runs a command and prints its output. Tolerates the failures that match the regex `no`, such as "1 .*not found".
 get_output_allowing_failure() {
   local no="$1" command=("${@:2}")
   local output status=0
@@ -2285,9 +2286,9 @@ flush_to_disk() { with_timeout 600 sync --data -- "$@"; }
 # == heartbeat.sh
 # Prints "Still working" whenever a script has printed nothing for a while, so that it does not appear to hang.
 
-# Starts the background process that prints "Still working", unless a parent script has already done so. The process is
-# started from a subshell, because a direct child, even a disowned one, could make `wait` hang. When bash misses the
-# exit of a job, it keeps waiting as long as any child is left.
+# Starts the background process that prints "Still working", unless a parent script has already done so.
+# A subshell starts it, so that it is not a child of this script. A child, even a disowned one, could make `wait` hang:
+# if bash misses the exit of a job, `wait` blocks until all children have exited.
 start_heartbeat() {
   if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then return 0; fi
   mkfifo -- "${SCRATCH}/heartbeat"
@@ -2300,8 +2301,8 @@ start_heartbeat() {
   export PLAN_HEARTBEAT_FD
 }
 
-# Kills the process that prints "Still working", and waits for it to exit. The exit is detected by /proc/PID/cwd, which
-# disappears at once. The PID itself may remain for seconds, until init reaps the process.
+# Kills the process that prints "Still working", and waits for it to exit. Watches /proc/PID/cwd, which disappears as
+# soon as the process exits. /proc/PID itself can remain for seconds, until init reaps the process.
 stop_heartbeat() {
   local deadline=$((SECONDS + 3))
   if [[ -z "${HEARTBEAT_PID:-}" ]]; then return 0; fi
@@ -2480,8 +2481,8 @@ probe_port() {
   echo "${best}"
 }
 
-# Prints `open`, `refused` or `silent` (no answer) for a port. Fails if the error is on this machine. Printing `silent`
-# would be unsafe then, because a server that has quorum would appear to be down.
+# Connects to a port, and prints `open`, `refused` or `silent` (no answer). If a fault on this machine prevents the
+# attempt, fails instead of printing `silent`. Otherwise a server that has quorum could appear to be down.
 probe_ip_address() {
   local ip_address="$1" port="$2" seconds="$3"
   local error status=0
@@ -2499,8 +2500,8 @@ probe_ip_address() {
   fi
 }
 
-# Succeeds if a connection error means that the address is unreachable. The error "Cannot assign" counts only for IPv6,
-# where it usually means that IPv6 is disabled here. For IPv4, it means that this machine has run out of ports.
+# Succeeds if a connection error means that the address is unreachable. "Cannot assign requested address" counts only
+# for IPv6, where it usually means that IPv6 is disabled here. For IPv4, it means that this machine has no free ports.
 is_unreachable_error() {
   local address="$1" error="${2,,}"
   local network='unreachable|no route|is down|timed out|reset|protocol|not supported|invalid argument'
@@ -2541,9 +2542,9 @@ http_request() {
     --max-time "$((seconds * factor))" "${resolved[@]}" "${@:2}"
 }
 
-# Succeeds if the last curl command failed because of the server, the network or a certificate. Other failures, such as
-# a full disk, say nothing about the server. A local certificate that curl cannot read also counts. That is common on a
-# new machine or after a power cut, and must not stop the scripts that join the machine to the cluster.
+# Succeeds if the last curl command failed because of the server, the network or a certificate. That includes a local
+# certificate that curl cannot read, which is common on a new machine or after a power cut, and must not stop the
+# machine from joining the cluster. Fails for other local errors, such as a full disk: they say nothing about a server.
 is_http_or_network_error() {
   local status="$?"
   case "${status}" in
@@ -2703,10 +2704,10 @@ report_error() {
 }
 
 # == processes.sh
-# Ends the background jobs when a script exits. Their subshells are ended too, because a job does not forward signals.
+# Ends a script's background jobs when it exits. Also ends their child processes, because jobs do not forward signals.
 
-# Terminates all background jobs. All their processes are suspended first. Otherwise one of them could start a new
-# process, or report the termination of another as a failure.
+# Terminates all background jobs and their child processes. Every process is suspended first. A running process could
+# otherwise start a new child, or report an error when its child is terminated.
 stop_background_jobs() {
   local running pid frozen
   local -a pids
@@ -2766,7 +2767,7 @@ add_sudo() {
 
 # == swarm/sudo.sh
 
-# Prints a pattern for the commands that manage services, which need root.
+# Prints a regex for the commands that manage services. Advice to the operator shows such commands with sudo.
 get_service_command_pattern() {
   printf '%s\n' 'systemctl |docker (config|exec|info|kill|load|login|logs|network|node|pull|rmi|secret|service|stack|swarm|tag)\b'
 }
@@ -2780,7 +2781,7 @@ get_service_command_pattern() {
 # Rule: once sudo has lost the operator's terminal, a script stops printing, and cancels any prompt. The log still gets
 # every line.
 
-# Exports the PID of sudo in PLAN_TERMINAL_RELAY. sudo is taken to be the nearest ancestor process on another terminal.
+# Exports sudo's PID as PLAN_TERMINAL_RELAY. Assumes that sudo is the nearest ancestor process with another terminal.
 find_sudo_process() {
   local pid="$$" own_terminal='' parent terminal
   if [[ -n "${PLAN_TERMINAL_RELAY:-}" || ! -t 3 ]]; then return 0; fi
@@ -2882,7 +2883,7 @@ wait_for() {
   poll_until "${limit}" "${subject}" "${@:4}" || die_suggesting_longer_wait "${limit}" "${subject}" "${way_out}"
 }
 
-# Exits with a timeout error. Suggests a longer wait with --wait-factor first, and the argument `way_out` second.
+# Exits with a timeout error that suggests --wait-factor. `way_out` says what to do if the longer wait times out too.
 die_suggesting_longer_wait() {
   local limit=$(($1 * ${WAIT_FACTOR:-1})) subject="$2" way_out="$3"
   die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" \
@@ -2927,8 +2928,8 @@ use_bundled_tools() {
   info "This copy of the bundle has no tools/${architecture}: using this host's tools"
 }
 
-# Verifies the checksums of the bundled tools. Hashing takes about a second, which would prolong the outage in phases 2
-# to 4. So a script skips the hashing if its parent, such as recover.sh, has done it and no file has changed since.
+# Verifies the checksums of the bundled tools. Skips the check if a parent script, such as recover.sh, has made it and
+# no tool has changed since. Hashing takes about a second, which would prolong the outage in each of phases 2 to 4.
 require_bundled_tool_checksums() {
   local folder="$1" architecture="$2" expected="$3"
   local files found
@@ -3024,11 +3025,11 @@ require_base_tools() {
   fi
 }
 
-# Runs a command, and fails if the program rejects one of its options.
+# Tests whether a program supports the given options, by running it with them. Fails if it reports a usage error.
 has_support_for_options() { is_successful '^[12] .*(unrecognized|unknown|invalid option|bad arg|usage)' "$@"; }
 
-# Exits if any of the programs below is BusyBox's version, which lacks options that the scripts use. This check runs
-# first, because BusyBox's errors would otherwise look like a lock conflict or a damaged file.
+# Exits if a standard program, such as flock or gzip, is BusyBox's version, which lacks options that the scripts use.
+# This check runs first, because BusyBox's errors would otherwise look like a lock conflict or a damaged file.
 require_no_busybox() {
   local busybox name path
   local -a applets=()
@@ -3074,16 +3075,16 @@ step() {
   shift
   print_review_section_title # the previous step may have run a script that printed another title
   record_event step title="${title}"
-  # Hide a leading step number such as 2.3, which could be confused with a script's number on screen. The log keeps the
-  # number, because `plan explain` and `plan record` need it.
+  # Hide a leading step number such as 2.3, because the operator could mistake it for the number in a script's name. The
+  # log keeps the step number, because `plan explain` and `plan record` need it.
   if [[ "${title}" =~ ^([1-8]\.[1-4][a-f]?,?\ )+ ]]; then title="${title#"${BASH_REMATCH[0]}"}"; fi
   if is_dry_run; then
     print_dry_run_detail "  ${title}"
     for line in "${plan[@]}"; do print_dry_run_detail "    ${line}"; done
     if ((${#plan[@]} == 0)); then show_planned_changes "$*"; fi
   else
-    # Under recover.sh, cut the title off at the word "If". The rest describes an action that may not be needed, and
-    # the step prints its own message if it takes that action.
+    # A title may end in a sentence such as "If a promotion is unfinished, ...". Under recover.sh, hide that sentence.
+    # Its action may not be needed, and the step prints its own message if it is.
     if is_run_by_recover_sh; then line="${title%%If *}"; else line="${title}"; fi
     if [[ -n "${line}" ]]; then print_line "${line%. }"; fi
     for line in "${plan[@]}"; do info "  ${line}"; done

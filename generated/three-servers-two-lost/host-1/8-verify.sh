@@ -238,8 +238,8 @@ apply() {
   local host
   for host in "${RESTARTS[@]}"; do step "8.1 Restart ${host}" restart_hosts "${host}"; done
   step '8.2, 8.4 Verify every host and every etcd member' verify_cluster
-  # Mark the recovery as finished before verifying the databases, so that a broken database cannot keep the recovery
-  # open.
+  # Mark the recovery as finished before the databases are verified. Otherwise, one broken database would leave the
+  # whole recovery in progress.
   step '8.4 Record that the recovery is no longer in progress' finish_recovery
   # Rarely: the stack file has replaced nodes or former addresses
   if must_write_corrected_stack; then step '8.4 Write a corrected copy of the stack file' write_corrected_stack; fi
@@ -269,8 +269,8 @@ describe_effects() {
   announce_planned_effect databases verified 'are verified. No row changes unless you confirm a plan for it'
 }
 
-# Adds this host to RESTARTS if Patroni needs to reload its list of etcd members. A restart of the Control Plane makes
-# Patroni do that. should_restart_for_patroni decides whether a restart is quicker than waiting.
+# Schedules a restart of this host's Control Plane, by adding the host to RESTARTS. A restart makes Patroni reload an
+# outdated list of etcd members. It is scheduled only if should_restart_for_patroni finds that quicker than waiting.
 schedule_restart_if_patroni_needs_it() {
   local policy='rolling'
   if [[ "${policy}" == 'none' ]] || is_one_of "${HOST}" "${RESTARTS[@]}"; then return 0; fi
@@ -286,8 +286,8 @@ record_verification_result() {
   save_recovery_status_to_etcd "${verdict}"
 }
 
-# Prints the result of verification as one line for etcd: "verified HOST... repair:DATABASE...". A database is listed if
-# it needs a repair or is at risk, and the operator has not accepted its findings.
+# Prints the result of verification as one line to save in etcd: "verified HOST... repair:DATABASE...". Each DATABASE
+# has the status REPAIR or AT RISK, and findings that the operator has yet to accept.
 format_verification_result() {
   jq -sr --arg hosts "${REGISTERED_HOSTS//$'\n'/ }" \
     '["verified", $hosts, (sort_by(.id)[] | select(.acceptance_id) | "repair:\(.id)")] | join(" ")' \
@@ -301,8 +301,8 @@ is_verified_without_pending_steps() {
   [[ -z "${INCIDENT}" ]] || is_cluster_verified "${INCIDENT}" # earlier releases saved no status in etcd
 }
 
-# Exits unless a new verification of the databases finds work to do. Work means a result that differs from the saved
-# result, something to restart, or rows to compare.
+# Exits unless verification has something left to do. Checks the databases again to find out. Something is left if the
+# result differs from the saved one, if a restart is needed, or if rows have to be compared.
 exit_if_verification_is_current() {
   local verdict
   REPORTS=$(assess_databases)
@@ -319,7 +319,7 @@ exit_if_verification_is_current() {
   exit_already_done
 }
 
-# Exits unless the old cluster has stopped on every server that is outside the restored cluster.
+# Exits unless the old cluster is down on every server outside the restored cluster. This check detects split brain.
 require_no_old_cluster() {
   local found serving unknown
   found=$(probe_old_cluster "${VOTERS[*]}" 1.3)
@@ -363,8 +363,8 @@ require_healthy_hosts() {
   wait_for_healthy_hosts "${registered[@]}"
 }
 
-# Removes this host's in-progress label. On a newly created Swarm, also recreates any missing database services. On
-# systemd, also publishes the time at which the incident began.
+# Marks the recovery as finished, by removing this host's in-progress label. If phase 1 has created a new Swarm, also
+# recreates any missing database services. On systemd, also saves the incident's start time in etcd for the other hosts.
 finish_recovery() {
   clear_recovery_in_progress
   # Rarely: phase 1 has created a new Swarm
@@ -391,9 +391,9 @@ report_cluster_state() {
 
 # == changes.sh
 
-# Prints the changes that this script may make, with current addresses and values filled in. Pass a step's command to
-# print only that step's changes, or '' to print all changes with their conditions. A dry run needs no conditions,
-# because it shows only the steps that would run.
+# Prints the changes that this script may make, with current addresses and values filled in. Given '', prints every
+# change with the conditions under which it happens. Given a step's command, prints only that step's changes, for a dry
+# run. The conditions are then left out, because a dry run shows only the steps that would run.
 # Each row of CHANGES is FUNCTION|OPTION|CONDITIONS|CHANGE. A row with an OPTION is skipped unless that flag was given.
 show_planned_changes() {
   local step_command="$1"
@@ -440,12 +440,12 @@ fill_in_variables() {
 # == etcd-members.sh
 # Makes sure that every running Patroni knows the etcd members that have joined since the restore.
 #
-# After a restore, the recovery host is etcd's only member. Patroni caches that member list for ten TTLs, and neither a
-# reload nor a new patroni.yaml refreshes it. If the recovery host fails in that time, primaries step down although etcd
-# has quorum.
-# Patroni does refresh the list when its etcd member refuses a connection. So the scripts restart the recovery host's
-# Control Plane, or else wait until the cached list has expired. Patroni does not publish its list. Its member key in
-# etcd shows that it has reconnected after the restart: see leases.sh.
+# Problem: after a restore, the recovery host is etcd's only member. Patroni caches that list for ten times its `ttl`,
+# even across a reload or a new patroni.yaml. If the recovery host fails meanwhile, primaries step down despite quorum.
+# Rule: the scripts restart the recovery host's Control Plane, or else wait until the cached list has expired.
+# Reason: Patroni refreshes the list when the etcd member that it uses refuses a connection.
+# The cached list cannot be read. So the scripts check Patroni's member key in etcd, which shows whether Patroni has
+# reconnected since the restart: see leases.sh.
 
 # Saves etcd's voting members to a file whenever they change. The file's age then shows how long Patroni has had to
 # learn of the new members.
@@ -592,8 +592,8 @@ wait_for_service() {
 
 # == swarm/service.sh
 
-# Exits if a service's task has failed, and shows the task's error. Returns if a task is running, or if the tasks cannot
-# be listed. Looks at the two newest tasks, because the newest has no error while it waits out the restart delay.
+# Exits with Swarm's error if a service has failed to start. Passes if a task is running, or if Docker cannot list the
+# tasks. Reads the two newest tasks, because a task that is waiting to restart does not show the previous task's error.
 require_no_service_error() {
   local service="$1"
   local error
@@ -640,9 +640,9 @@ save_recovery_status_to_etcd() {
 # State in plan-recovery/, on disk or in etcd: promotions
 
 # == promote-script.sh
-# These functions run promote.sh if it may have work to do. No other script promotes a replica.
+# These functions run promote.sh whenever it may be needed. It is the only script that promotes a replica.
 
-# Runs the promote script if etcd lists an unfinished promotion. No further instance is promoted.
+# Runs promote.sh to finish the promotions that etcd lists as unfinished. It begins no new promotion.
 resume_unfinished_promotions() {
   local records
   records=$(read_etcd get --prefix --keys-only plan-recovery/promotions/)
@@ -694,8 +694,8 @@ assess_databases() {
   done
 }
 
-# Checks each database repeatedly, because its instances may still be starting or catching up. Prints a database's
-# report once waiting can no longer change it, or at the time limit. The argument `purpose` is `verdict` for the final
+# Checks each database until its result is stable, or until the time limit, and then prints its report. One check is not
+# enough, because instances may still be starting or catching up. The argument `purpose` is `verdict` for the final
 # verification, or `opening` for the check before a new node is opened to clients.
 check_databases_until_stable() {
   local pending="$1" purpose="$2" limit="$3"
@@ -789,8 +789,8 @@ run_verification_actions() {
   done <<<"${actions}"
 }
 
-# Once all tables have been compared, records Patroni's failovers as checked. The same failover then does not trigger
-# another comparison. Any difference that was found stays in the comparison's saved result.
+# Records Patroni's failovers as checked, so that the same failover never triggers a second comparison. Applies only to
+# databases whose tables have all been compared. Any differing rows stay listed in the comparison's saved result.
 record_compared_failovers() {
   local keys key
   keys=$(jq -r 'select(.comparison and all(.findings[]; .status != "unknown")).failovers[]' <<<"${REPORTS}")
@@ -802,9 +802,9 @@ record_compared_failovers() {
 # Gathers the facts about a database, without judging them. The API provides the list of instances that should exist,
 # but the evidence of their health comes from querying Postgres.
 
-# Queries the API and every instance of a database for verification. Prints the results (the "facts") as several JSON
-# objects, which jq_assess_database merges. The argument `context` has the etcd keys and options that all databases
-# share: see inspect_databases.
+# Collects the facts that verification needs about a database, from the API and from every instance. Prints several JSON
+# objects, which jq_assess_database merges. The argument `context` is JSON from inspect_databases, with the etcd keys
+# and command-line options that apply to all databases.
 gather_database_facts() {
   local database="$1" context="$2"
   local description selection name saved_metadata facts round answers='' bulk notes='' silent
@@ -899,10 +899,10 @@ diagnose_unresponsive_instances() {
 # == postgres.sh
 # Runs SQL on the Postgres instances of a database.
 
-# Like query_with_timeout, but retries a failed connection. RECONNECT_TO names the only instance to retry, and
-# RECONNECT_UNTIL is the deadline. Those variables are set only during a promotion, whose statements are safe to repeat.
-# A network that has just come back can drop connections for several seconds. Without retries, that would leave the
-# promoted node read-only.
+# Runs query_with_timeout, and retries if the connection fails during a promotion. A network that has just come back can
+# drop connections for several seconds, and a failed query would leave the promoted node read-only. Only the instance in
+# RECONNECT_TO is retried, until the deadline RECONNECT_UNTIL. Only a promotion sets those variables, because its
+# statements are safe to repeat.
 query_with_reconnect() {
   local instance="$3"
   local status connection_failed=2
@@ -927,9 +927,9 @@ ask_instances() {
   echo "{${answers}}"
 }
 
-# Runs one instance's queries in a single psql session, and prints "INSTANCE": {LABEL: RESULT}. psql is told to print
-# "answer LABEL HAS_FAILED" after each result. That output is parsed with awk, because jq garbles long lines of raw
-# input.
+# Runs one instance's queries in a single psql session, and prints the JSON fragment "INSTANCE": {LABEL: RESULT}.
+# After each result, psql prints a separator line with the query's label and whether it failed. awk parses that output,
+# because jq garbles long lines of raw input.
 run_queries_in_one_session() {
   local seconds="$1" database="$2" database_name="$3" instance="${*: -1}"
   local error_file="${SCRATCH}/error.${BASHPID}" output
@@ -1098,10 +1098,10 @@ remove_own_psql_services() {
 # State in plan-recovery/, on disk or in etcd: approvals, began, repairs, timelines, verdicts
 
 # == losses.sh
-# A `loss` is a JSON object that says which commits a node has missed from another node, the origin. Its times are
-# commit times on the origin's clock, in seconds. It has one of two forms:
-#   {node, origin, after, before}    the origin's commits between these two times
-#   {node, origin, after, reached}   the origin's commits after this time, up to the latest that any node has reached
+# Keeps track of missed commits. A `loss` is a JSON object that says which commits of the node `origin` never arrived on
+# `node`. Its other fields are commit times on the origin's clock, in seconds. It has one of two forms:
+#   {node, origin, after, before}    the commits between `after` and `before`
+#   {node, origin, after, reached}   the commits between `after` and the highest `reached` of any loss from that origin
 
 # Saves a warning that a database may be missing rows or objects. A new warning makes the next verification compare all
 # tables. Verification keeps showing the warning until the operator deletes its file. Each warning gets a timestamp, so
@@ -1117,9 +1117,9 @@ save_missing_rows_warning() {
 # ==== 16. Verification ================================================================================================
 
 # == acceptance.sh
-# recover.sh does not exit with 0 while verification finds that a database needs a repair or is at risk. The operator
-# can correct those findings, or accept them with --accept ID. The ID covers only the findings that were shown with it.
-# An acceptance expires when the finding disappears or the recovery ends. A finding that returns is reported again.
+# Lets the operator accept REPAIR and AT RISK findings with --accept ID. recover.sh exits with 0 only once every such
+# finding is corrected or accepted. An ID covers only the findings that were shown with it. An acceptance expires when
+# the finding disappears or the recovery ends. If the finding returns, it is reported again.
 
 # Saves in etcd which findings the operator has accepted, for each database where that list has changed.
 save_changed_acceptances() {
@@ -1242,8 +1242,8 @@ require_host_address() {
   require_hairpin_nat
 }
 
-# Exits if /etc/machine-id differs from the inventory's ID for this host. There are two exceptions, both for replacement
-# machines. A machine without credentials is not checked, and the ID saved by record_machine_id is accepted too.
+# Exits if /etc/machine-id differs from the inventory's ID for this host. A replacement machine passes in two cases: it
+# has no etcd credentials yet, or record_machine_id has saved its ID.
 require_machine_id() {
   local actual='missing' recorded='none'
   if [[ -z "${MACHINE_ID}" ]] || ! has_generated_config .; then return; fi
@@ -1255,7 +1255,7 @@ require_machine_id() {
   fi
 }
 
-# Prints the argument `advice`, which suggests removing a host, unless that host's original machine is known to be up.
+# Prints the given advice to remove a host. Prints nothing if the host's original machine is known to be up.
 print_host_removal_advice() {
   local host="$1" advice="$2"
   if ! is_old_machine_up "${host}"; then printf '%s\n' "${advice}"; fi
@@ -1316,8 +1316,8 @@ print_nat_advice() {
 }
 
 # Exits unless this machine can connect to its own translated address (hairpin NAT). The scripts reach this host's API
-# and etcd at that address, but not every router supports such connections. A refused connection passes if the API's
-# port is closed on loopback too, because the Control Plane is then simply stopped.
+# and etcd at that address, but not every router supports such connections. If the connection is refused, tries the
+# API's port on loopback. If that port is closed too, the check passes, because the Control Plane is simply stopped.
 require_hairpin_nat() {
   local port
   port=$(probe_port "${API_URL}")
@@ -1346,8 +1346,8 @@ exit_already_done() {
 }
 
 # Succeeds if this bundle may continue the recovery with the given ID. The recovery must have begun on RECOVERY_HOST,
-# with this bundle or with a bundle that differs only in its timeouts. Changing a timeout changes a bundle's ID (PLAN),
-# but not its digest PLAN_FAMILY. So each new recovery ID includes that digest.
+# with this bundle or with one that differs only in its timeouts. Such bundles have different IDs (PLAN), so they are
+# recognized by PLAN_FAMILY: a digest that ignores timeouts, and is part of every new recovery ID.
 is_recovery_of_this_bundle() {
   local recovery_id="$1"
   [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ ]] \
@@ -1620,10 +1620,10 @@ print_first_unhealthy_status() { awk '$0 != "healthy" && first == "" { first = $
 # ==== 2. Addresses ====================================================================================================
 
 # == new-addresses.sh
-# A host has "moved" if its IP address differs from the inventory's. Each script first writes the new addresses into its
-# variables, so that other functions need not handle moves.
+# A host has "moved" if its IP address differs from the inventory's. Each script begins by putting the new addresses
+# into its address variables. The rest of the script can then ignore moves.
 #
-# A script learns of moves from --address and --moved, from the API's list of hosts, and from plan-recovery/addresses.
+# A script learns of moves from --address, --moved, the API's list of hosts, and the file plan-recovery/addresses.
 # Each script saves the known moves in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
 
 # Updates the address variables of hosts whose IP address has changed. Reads the file plan-recovery/addresses, and then
@@ -1635,7 +1635,7 @@ load_new_addresses() {
   for directory in "$@"; do
     if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
     while read -r host former address; do
-      # Skip a saved move if the inventory lacks the former address, because the bundle was then compiled after it.
+      # Apply a saved move only if the inventory still has the old address. Otherwise the bundle is newer than the move.
       if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then set_host_address "${host}" "${address}"; fi
     done <"${directory}/plan-recovery/addresses"
     break
@@ -1662,8 +1662,8 @@ require_valid_new_address() {
   elif ! is_same_ip_version "${address}" "${known%% *}"; then
     die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
   fi
-  # The new address must not belong to another machine. Hosts that shared an address are on the same machine, so they
-  # may move to the same new address.
+  # Reject an address of another machine. Two hosts with the same old address run on one machine, so they may share the
+  # new address too.
   machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
   for other in "${!ADDRESSES_OF[@]}"; do
     other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
@@ -1691,8 +1691,8 @@ set_host_address() {
   if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
 }
 
-# Detects other servers whose IP address has changed, from the API's list of hosts. An unhealthy server is skipped if
-# its new address is already known, because the API may still list the old address.
+# Updates the addresses of the other servers that have moved, using the API's list of hosts. For an unhealthy server,
+# the API may still list the old address, so a move that is already known takes precedence.
 detect_new_server_addresses() {
   local host_states="$1"
   local host state addresses known
@@ -1704,9 +1704,9 @@ detect_new_server_addresses() {
   done <<<"${host_states}"
 }
 
-# Detects client hosts whose IP address has changed, from the API's list of hosts. A host may always have reported a
-# different address than the inventory's. So it counts as moved only if its API is unreachable at the known address, and
-# is listening at the reported address.
+# Updates the addresses of the client hosts that have moved, using the API's list of hosts. A new address in that list
+# is no proof, because the list and the inventory may always have differed. So the host's API port must also be closed
+# at the known address, and open at the listed address.
 detect_new_client_addresses() {
   local host_states="$1"
   local host addresses known url
@@ -1718,8 +1718,8 @@ detect_new_client_addresses() {
   done
 }
 
-# Succeeds if all addresses that a host reports are IP addresses, and are new to the scripts. A host with a DNS name
-# never counts as moved, because its name still finds it after its IP address has changed.
+# Succeeds if a host reports only IP addresses, and none of them is in the list `known`. Fails for a host that uses a
+# DNS name, because the name stays valid when the IP address changes.
 are_new_addresses() {
   local addresses="$1" known="$2"
   local address
@@ -1745,8 +1745,8 @@ has_moved() {
   [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
 }
 
-# Succeeds if this host has moved, or --address was given. Its certificates and configuration may then have an old IP
-# address. --address counts even if it matches the inventory, because the inventory may be newer than those files.
+# Succeeds if this host's certificates and configuration may have an old IP address: the host has moved, or --address is
+# given. --address counts even if it matches the inventory, because the inventory may be newer than those files.
 has_own_address_changed() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
 
 # Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host whose IP address differs from the one in the inventory.
@@ -1871,7 +1871,7 @@ probe_server() {
   echo unreachable
 }
 
-# Prints the state of a server that has an open port, in the format of probe_server.
+# Does the work of probe_server for one address with an open port: prints the server's state, such as `serving`.
 probe_server_at_urls() {
   local api_url="$1" client_url="$2" peer_url="$3"
   local has_leader api_state='silent' voters revision
@@ -1890,7 +1890,7 @@ probe_server_at_urls() {
   fi
 }
 
-# Prints a server's name, followed by its state from probe_server.
+# Probes a server, and prints its name and state on one line, such as `host-2 serving`.
 describe_server() {
   local seconds="$1" host="$2"
   printf '%s ' "${host}"
@@ -2052,9 +2052,9 @@ select_servers_in_state() {
 
 # == find-old-cluster.jq
 
-# Finds the servers that still run the old cluster. Reads a line from describe_server for each server outside
-# the restored cluster, whose voting members are $voters. Prints `HOST serving` if a server has a leader, and
-# `HOST unknown` if it may have one.
+# Finds the servers that still run the old cluster. Prints `HOST serving` if a server's etcd has a leader,
+# and `HOST unknown` if it may have one. $voters lists the voting members of the restored cluster. The input
+# has one line for each other server, from describe_server.
 jq_find_old_cluster() {
   jq '
     # The rule that decides whether quorum is lost, for phases 1 to 4 and triage.sh.
@@ -2062,6 +2062,7 @@ jq_find_old_cluster() {
     # The input lists every server as {id, state, voters}. `state` is a result of probe_server, or `startable` for a
     # stopped member with intact data. `voters` is the list of voting members that the server reports, or null.
 
+    # Returns how many members of the input list make a majority.
     def quorum_size: length / 2 | floor + 1;
     # Returns the IDs of the servers that are in any of the given states.
     def ids_in(states): map(select(.state | IN(states)).id);
@@ -2072,8 +2073,8 @@ jq_find_old_cluster() {
     # Returns the voting members that are not in the inventory.
     def list_unknown_voters: (reported_voter_lists | add | unique) - map(.id) - ["(unstarted)"];
 
-    # Counts the voting members that can run. Servers may report different member lists, and quorum is lost only
-    # if no list has a majority. So this uses the list that is closest to a majority.
+    # Counts the voting members that can run. If the servers report different member lists, this uses the list
+    # with the best chance of a majority. A majority in any one list means that quorum is not lost.
     def count_voters:
       ids_in("running", "startable") as $can_run
       | reported_voter_lists
@@ -2081,9 +2082,9 @@ jq_find_old_cluster() {
         | .missing = .required - (.available | length))
       | min_by(.missing);
 
-    # Decides whether quorum is lost. `hosts` lists the servers that cause the verdict. The verdict `lost`
-    # requires:
-    # - No server has a leader, or may have one.
+    # Decides whether quorum is lost. Returns the `verdict`, and in `hosts` the servers that it is based on.
+    # The verdict is `lost` only if all of these are true:
+    # - No server reports a leader, and no server'\''s state is `unknown`.
     # - Every voting member is in the inventory.
     # - Too few members can run to elect a leader.
     def assess_quorum:
@@ -2099,10 +2100,11 @@ jq_find_old_cluster() {
     # quorum-rule.jq first. The input is that file'\''s list of servers, with two optional fields: `clusterId`
     # (etcd'\''s cluster ID), and `reportsNoLeader` (the server has said that it has no leader).
 
-    # Lists the servers outside $cluster that have their own leader (`serving`), or may have one (`unknown`). A
-    # server is outside if its cluster ID differs, or if $cluster.members lacks its name. The ID alone is not
-    # enough, because etcd keeps it on --force-new-cluster. A server that answers only on its peer port may have a
-    # leader and just be slow. So it counts as `unknown` if a majority of its voting members is up.
+    # Looks for a second etcd cluster besides $cluster. Returns the outside servers that have a leader
+    # (`serving`) or may have one (`unknown`). A server is outside if it has another cluster ID, or is missing
+    # from $cluster.members. Both tests are needed, because --force-new-cluster keeps the cluster ID.
+    # A server that answers only on its peer port may just be slow to show its leader. So it counts as `unknown`
+    # if a majority of its voting members is up.
     def find_other_cluster($cluster):
       map(select((.clusterId and $cluster.clusterId and .clusterId != $cluster.clusterId)
         or ($cluster.members and (.id | IN($cluster.members[]) | not))))
@@ -2120,8 +2122,8 @@ jq_find_old_cluster() {
 # == former-addresses.sh
 # Finds etcd members and certificates that still use a host's old IP address after that address has changed.
 
-# Exits unless etcd has stopped at the former address of every server that has moved. The machine at that address could
-# still be running the old cluster. The other checks would miss that machine, because they probe only the new address.
+# Exits unless etcd has stopped at each moved server's old IP address. A machine at the old address could still be
+# running the old cluster. The other checks would miss that machine, because they probe only the new address.
 require_no_etcd_at_old_addresses() {
   local seconds="${1:-1.3}" # allows for one lost packet
   local host former url listening fix
@@ -2167,8 +2169,8 @@ probe_swarm_node_state() {
   docker_once node inspect --format '{{.Status.State}}' "${node:-none}" | grep .
 } 2>/dev/null
 
-# Prints a phrase for an error message if a host's old Swarm node is ready, which shows that its original machine is up.
-# Fails if the node is not ready.
+# Succeeds if the Swarm lists a host's old node as ready, which shows that the host's original machine is up. Prints
+# that evidence as a phrase for an error message.
 describe_if_swarm_node_ready() {
   local host="$1"
   local state
@@ -2320,9 +2322,9 @@ probe_overlay_networking() {
 # ==== 5. State ========================================================================================================
 
 # == progress.sh
-# Works out how far a recovery has come on this host, from the marker files in the recovery's directory. Any one of
-# several files proves that a stage was reached. So a stage is not repeated if someone deletes a file by accident. The
-# file names of earlier releases are recognized too.
+# Works out how far a recovery has come on this host, from the marker files in the recovery's directory.
+# A stage leaves several marker files, and any one of them is enough. Deleting one by accident therefore does not make a
+# script repeat the stage. The file names that earlier releases used count too.
 
 # Succeeds if a recovery's directory shows that any of the given jobs has finished. A job is a script, such as `verify`.
 has_finished_job() {
@@ -2390,9 +2392,9 @@ get_recovery_stage() {
   fi
 }
 
-# Succeeds if phase 4 has allowed the Control Plane to start on this host. Phase 4 does so by creating the directory
-# joined/RECOVERY_ID for the start guard. Hosts that rejoin create that directory too. So this function also looks for
-# the marker file `source`, which only the recovery host has.
+# Succeeds if this is the recovery host, and phase 4 has allowed its Control Plane to start. Two things must exist:
+#   joined/RECOVERY_ID   the directory that the start guard requires. Phase 4 creates it, but so does a rejoining host
+#   source               a marker file that only the recovery host has
 has_allowed_restored_etcd_start() {
   local directory="$1"
   [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
@@ -2418,11 +2420,11 @@ has_started_restored_cluster() { has_recovery_stage started finished; }
 
 # == restart.sh
 
-# Sets RESTARTS to the hosts whose Control Plane still needs a restart, this host last. The restart policy decides:
-#   - Under every policy, each server that still has its start guard. Swarm cannot remove that mount without a restart.
-#   - Under all-at-once, every host that has not been restarted yet.
-#   - Under rolling, also this host, but only if a server of the old cluster has rejoined.
-# A rolling restart skips a server that joined as a new host, because that server has never seen the old cluster.
+# Sets RESTARTS to the hosts whose Control Plane still needs a restart, with this host last. A server that still has its
+# start guard is always selected, because Swarm needs a restart to remove the guard's mount. The policy adds more hosts:
+#   all-at-once   every host that has not been restarted yet
+#   rolling       this host, but only if a server of the old cluster has rejoined
+# The rolling policy skips a server that has joined as a new host, because that server has never seen the old cluster.
 select_hosts_to_restart() {
   local policy="$1"
   local host saved_delay
@@ -2455,7 +2457,7 @@ is_any_restart_planned_or_done() { ((${#RESTARTS[@]} > 0)) || compgen -G "${RUN_
 
 # == swarm/start-guard.sh
 
-# Prints the restart delay that a service had before it got a start guard, or nothing if it has no start guard.
+# Prints a service's original restart delay, which adding a start guard saves in a label. Prints nothing if unguarded.
 get_saved_restart_delay() {
   local service="$1"
   get_service_spec "${service}" '.Labels["plan.recovery.env"]'
@@ -2511,7 +2513,7 @@ probe_docker_command_effect() {
   esac
 } 2>/dev/null
 
-# Prints the second argument if a Swarm service exists, and the third if it does not. Fails if Docker cannot tell.
+# Checks whether a Swarm service exists, and prints the word `if_present` or `if_absent`. Fails if Docker cannot tell.
 probe_service_existence() {
   local service="$1" if_present="$2" if_absent="$3"
   local error
@@ -2562,9 +2564,9 @@ get_corrected_stack() {
     { print }' "${file}" | replace_former_addresses 'PGEDGE_.*ADDRESS'
 }
 
-# Sets PINS to each service's current Swarm node. If the stack file is outdated, sets CORRECTED_STACK to a corrected
-# text. An outdated file pins services to replaced Swarm nodes, so deploying it would stop those servers and risk
-# quorum.
+# Works out whether the stack file is outdated. Sets CORRECTED_STACK to the corrected text, or empties it if there is
+# nothing to correct. Sets PINS to each service's current Swarm node. An outdated file can pin services to Swarm nodes
+# that have been replaced. Deploying it would stop those servers, which could cost the cluster its quorum.
 compute_stack_file_corrections() {
   PINS=$(get_service_node_constraints)
   CORRECTED_STACK=''
@@ -2602,9 +2604,9 @@ warn_about_outdated_stack_file() {
   fi
 }
 
-# Prints a deploy command with "--resolve-image never", so that each service keeps its current image. A plain deploy
-# asks the registry for each image's digest again. Without a registry the digest is dropped, and a substitute registry
-# gives a different digest. Either way, the service would name an image that its host lacks, and would stop.
+# Tells the operator to use "--resolve-image never" at the next deploy, so that each service keeps its current image.
+# Without that option, Docker looks up each image's digest again. It gets none if no registry answers, and a different
+# one from a substitute registry. Either way, the service would refer to an image that its host lacks, and would stop.
 report_deploy_command() {
   local file="$1"
   local command place="on ${HOST}"
@@ -2618,8 +2620,8 @@ report_deploy_command() {
   remind "when you next deploy the stack, use --resolve-image never, so that each host keeps its current image. Run ${place}: ${command}"
 }
 
-# Warns about each service whose image would change at the next "docker stack deploy". A deploy keeps a service's image
-# only if the stack file names the same image as last time. The label com.docker.stack.image records that earlier name.
+# Warns about each service whose image would change at the next "docker stack deploy". The image stays if the stack file
+# names either the running image or the image of the last deploy. The label com.docker.stack.image has the latter.
 report_image_changes() {
   local file="$1"
   local stack deployed host images running previous next
@@ -2651,7 +2653,7 @@ are_voters_recorded() {
   has_marker_file voters && has_same_items "$(<"${RUN_DIR}/voters")" "${voters}"
 }
 
-# Prints the seconds until every Patroni is sure to know enough etcd members to survive the next failure. The argument
+# Prints how many seconds are left until Patroni's outdated list of etcd members expires, or 0 if that list is no risk.
 # `voters` is the output of list_voting_members. The optional `records` is the output of read_etcd_database_state.
 get_seconds_until_members_are_known() {
   local voters="$1" records="${2:-}"
@@ -2668,11 +2670,11 @@ get_seconds_until_members_are_known() {
 }
 
 # Succeeds if a running Patroni may know too few etcd members to survive the next failure. After a restore, Patroni
-# knows only the recovery host, which is a risk once etcd has three or more members.
-# Restarting a server's Control Plane also restarts its etcd. Any Patroni connected to that etcd then fetches the
-# current members. So the risk ends after these restarts:
-# - With three or four members, the recovery host. A Patroni connected elsewhere knows two members, which is enough.
-# - With five or more members, every server, because etcd can then survive two failures.
+# knows only the recovery host. That matters once etcd has three members, and so could survive a failure itself.
+# Restarting a server's Control Plane makes each Patroni that is connected to its etcd fetch the current members.
+# - With three or four members, restarting the recovery host is enough. A Patroni that is connected to another server
+#   already knows two members.
+# - With five or more members, every server must have restarted, because etcd can then survive two failures.
 may_patroni_lack_members() {
   local voters="$1"
   local host
@@ -2688,8 +2690,8 @@ may_patroni_lack_members() {
   return 1
 }
 
-# Succeeds if this host's Control Plane should be restarted, which makes Patroni refresh its cached list of etcd
-# members. A restart and its checks take about a minute. If the cached list expires sooner, waiting is faster.
+# Succeeds if this host's Control Plane should be restarted, so that Patroni refreshes its cached list of etcd members.
+# Fails if that list expires within a minute anyway, because a restart and its checks take about as long.
 should_restart_for_patroni() {
   local voters remaining
   if ((${#VOTERS[@]} > 4)) || ! has_voter_at_former_address; then return 1; fi
@@ -2698,9 +2700,9 @@ should_restart_for_patroni() {
   ((remaining > 60))
 }
 
-# Succeeds if another voting member still has its address from before the incident. The recovery host's Control Plane is
-# safe to restart only then. During the restart, Patroni falls back on its original etcd addresses, and primaries may
-# step down if none answers.
+# Succeeds if another voting member still has its address from before the incident. Patroni falls back on those old
+# addresses while the recovery host's Control Plane restarts. If none of them answers, primaries may step down, so such
+# a restart is unsafe.
 has_voter_at_former_address() {
   local host
   for host in "${OTHER_SERVERS[@]}"; do
@@ -2721,10 +2723,10 @@ read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
 
 die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
 
-# Prints one JSON object with this bundle's etcd keys, Patroni's keys and the Control Plane's instances, or exits. All
-# are read at the same etcd revision. Any arguments are further key prefixes to read. See jq_decode_records. Looking up
-# the Control Plane's key prefix takes another etcd login. So the first attempt assumes KEY_ROOT, which is usually
-# empty, and the prefix is looked up only if that attempt fails.
+# Prints the databases' state in etcd as one JSON object (see jq_decode_records), or exits. It has the recovery's keys,
+# Patroni's keys and the Control Plane's instances, all at one revision. Arguments are further key prefixes to read.
+# The first attempt assumes that the Control Plane's keys begin with KEY_ROOT, which is usually empty. Their real prefix
+# is looked up only if that attempt fails, because the lookup costs another etcd login.
 # shellcheck disable=SC2120  # most callers need no further prefix
 read_etcd_database_state() {
   local records root
@@ -2774,8 +2776,8 @@ jq_decode_records() {
       + ([("accepted baselines cleared holds losses promotions quarantine removed repairs restore retired schemas",
           "set-up timelines verdicts" | . / " ")[]
         as $folder | {($folder): below("plan-recovery/\($folder)/")}] | add)
-    # Ignore a quarantine whose saved creation time differs from the instance'\''s. An instance that was removed and
-    # added again has the same id, but must not inherit the old quarantine.
+    # Keep a quarantine only if the `created_at` saved with it matches the instance'\''s. An instance that was
+    # removed and added again has the same id, but must not inherit the old quarantine.
     | .quarantine as $records | .quarantine = [.instances[] | ($records[.id] | values) as $record
       | select($record.created_at == .created_at) | . + $record]' "$@"
 }
@@ -2853,9 +2855,9 @@ list_patroni_members() {
     <<<"${records}"
 }
 
-# To save time, the databases are checked early, while the script waits for stale Patroni leases to expire. This
-# function prints the early reports that are still valid. A report is dropped if its database was BROKEN or still
-# catching up. All reports are dropped if a Patroni member or leader has changed since.
+# Prints the database reports that are still valid after the wait for stale Patroni leases. The reports were made during
+# that wait, to save time. A report is dropped if its database was BROKEN or still catching up. All reports are dropped
+# if a Patroni member or leader has changed in the meantime.
 filter_still_valid_reports() {
   local reports="$1" members_before="$2" records="$3"
   local members
@@ -2876,10 +2878,11 @@ describe_how_to_restart_instance() {
 
 # == list-instance-access.jq
 
-# Prints each instance's address and superuser certificates, in the format of get_instance_credentials. Reads the result
-# of read_etcd_database_state. The Control Plane saves these details only at the end of an update. Until then, a new
-# instance's address comes from its Patroni member key. Its certificates are borrowed from another instance of the same
-# database, because they are valid for both.
+# Prints each instance's address and superuser certificates, in the format of get_instance_credentials.
+# Reads the result of read_etcd_database_state. An instance that is still being created is a special case,
+# because the Control Plane saves these details only at the end of an update. Its address is then taken from
+# its Patroni member key. Its certificates are taken from another instance, because they are valid for the
+# whole database.
 jq_list_instance_access() {
   jq '
     .patroni as $keys | .resources | to_entries[] | .key as $database | .value.state.resources
@@ -2897,8 +2900,9 @@ jq_list_instance_access() {
 
 # == build-context.jq
 
-# Builds the input that the checks of all databases share: the etcd keys from read_etcd_database_state, and this run's
-# options and state. The Control Plane's resources are left out, because they contain private keys.
+# Builds the input that is common to the verification of all databases. `etcd` has the keys from
+# read_etcd_database_state, and `run` has this run's options and state. The Control Plane's resource records
+# are left out, because they contain private keys.
 jq_build_context() {
   jq '
     {etcd: del(.resources), run: {$purpose, $host, $data_dir, $voters, $restart, has_new_voters: ($unknown_for > 0),
@@ -2908,10 +2912,10 @@ jq_build_context() {
 
 # == select-facts.jq
 
-# Collects what verification knows about a database before it queries Postgres. Reads the API's description of the
-# database, and the etcd keys and options from inspect_databases. Prints three lines: the database's name in Postgres,
-# the node metadata saved at the last backup (still encoded), and the collected facts as JSON. The facts contain no
-# secrets and no user rows, so they can be logged.
+# Prepares the verification of a database, before Postgres is queried. Reads the API's description of the
+# database, and the etcd keys and options from inspect_databases. Prints three lines: (1) the database's
+# name in Postgres; (2) the replication metadata saved at the last backup, still encoded; (3) the facts
+# known so far, as JSON. The facts contain no secrets and no user rows, so they can be logged.
 jq_select_facts() {
   jq '
     # A node is closed to clients by this pg_hba.conf rule. Spock and Patroni can still connect, because the Control
@@ -2996,20 +3000,23 @@ get_connection_string() {
 
 # == list-questions.jq
 
-# Verification queries a database's instances in three rounds. Prints INSTANCE QUERY ARGUMENT for each query of $round:
-#   states     reads each instance's role and WAL positions. This round must precede the sync events. Otherwise a
-#              subscriber that is ahead of its provider's WAL would seem to have received an event that it skipped
-#   probes     makes each primary send a sync event (a test message) and close a WAL segment, because statistics prove
-#              nothing about an idle primary. Also checks that each replica and its primary have each other's latest
-#              commits, because a replica can be streaming although it has diverged
-#   arrivals   checks that the sync events have arrived and the segments are archived. Then looks for signs that
+# Prints the queries for one round of a database's verification, as lines of INSTANCE QUERY ARGUMENT.
+# $round is one of these, in this order:
+#   states     reads each instance's role and WAL positions
+#   probes     makes each primary send a sync event (a test message) and close a WAL segment, because
+#              statistics prove nothing about an idle primary. Also checks that each replica and its primary
+#              have each other's latest commits, because a replica can be streaming although it has diverged
+#   arrivals   checks that the sync events have arrived and the segments are archived. Then looks for signs
+#              that the nodes have diverged
+# The positions must be read before the sync events are sent. Otherwise a subscriber that is ahead of its
+# provider's WAL would skip an event, and still seem to have received it.
 #              the nodes have diverged
 jq_list_questions() {
   jq '
-    # Merges the query results of each instance into the facts that verification has gathered about a database.
-    # Verification may make several attempts to see that replication and archiving have caught up. A busy database
-    # might never catch up with a moving target. So the field `first` keeps the targets of the first attempt: each
-    # primary'\''s sync event, latest commits and WAL segment.
+    # Merges each instance'\''s query results into the facts that verification has gathered about a database.
+    # Verification repeats its queries until replication and archiving have caught up with each primary. The
+    # field `first` keeps what they must reach: the primary'\''s sync event, latest commits and WAL segment at the
+    # first attempt. With new targets for each attempt, a busy database might never catch up.
     def merge_query_results: reduce (inputs | to_entries[]) as {$key, $value} (input; .instances[$key] += $value)
       | (.instances[] | select(.state.is_primary)) |=
         (.first.sync_event //= .sync_event | .first.commits //= .state.commits | .first.segment //= .segment);
@@ -3103,10 +3110,11 @@ SQL
 #   etcd_hosts       the etcd endpoints in its patroni.yaml. The rest of that file, which has secrets, is not returned
 #   ready_slots      the logical slots that would survive a promotion. A replica's copy of a slot does not survive
 #                    until its initial synchronization has finished
-#   lacks_snapshots  spock.failover_slots_database is empty, so Spock gives a replica's copies of the slots no
-#                    consistent snapshot
-#   awaited_slots    set if logical replication is waiting for standbys that are not connected. `setting` names the
-#                    parameter that requires them. `absent` lists their slots, and `others` lists the remaining slots
+#   lacks_snapshots  true if a failover could skip commits because spock.failover_slots_database is empty.
+#                    Spock then copies the slots to a replica without a consistent snapshot
+#   awaited_slots    set if logical replication is waiting for disconnected standbys. `setting` is the
+#                    parameter that lists the standbys' slots. `absent` has the inactive slots in that
+#                    list, and `others` has the active ones
 IFS= read -rd '' SQL_INSTANCE_READINESS <<'SQL' || true
     WITH slots AS (SELECT * FROM pg_replication_slots WHERE database = current_database()),
       standbys AS (
@@ -3115,7 +3123,7 @@ IFS= read -rd '' SQL_INSTANCE_READINESS <<'SQL' || true
         FROM pg_settings, regexp_matches(lower(setting), '\w+', 'g') AS slot
         LEFT JOIN pg_replication_slots ON slot_name = slot[1]
         WHERE name IN ('spock.pg_standby_slot_names', 'synchronized_standby_slots') GROUP BY name
-        -- Spock can be configured to wait for only some of the listed standbys.
+        -- Postgres waits for all listed standbys. Spock needs only standby_slots_min_confirmed of them, if set.
         HAVING name = 'synchronized_standby_slots' OR count(*) FILTER (WHERE active)
           < coalesce(nullif(current_setting('spock.standby_slots_min_confirmed', true)::int, -1), count(*)))
     SELECT jsonb_build_object(
@@ -3173,8 +3181,8 @@ IFS= read -rd '' SQL_REPLICATION_METADATA <<'SQL' || true
           'columns', CASE WHEN set_att_list[1] = set_att_list[2] THEN NULL ELSE set_att_list END, -- see set-column-lists.sql
           'filter', pg_get_expr(set_row_filter, set_reloid)) ORDER BY set_name) AS sets
         FROM spock.replication_set_table JOIN spock.replication_set USING (set_id)
-        -- Switch to the user's search path, so that row filters are printed as earlier backups saved them, and can
-        -- be compared. The switch is safe, because it takes effect only after this query has been parsed.
+        -- Print row filters with the user's search path, as earlier backups did, so that the texts can be
+        -- compared. Changing the path here is safe, because this query has already been parsed by then.
         WHERE (SELECT set_config(name, reset_val, true) FROM pg_settings WHERE name = 'search_path') IS NOT NULL
         GROUP BY 1),
       consumers AS (
@@ -3281,7 +3289,7 @@ SQL
 
 # == close-wal-segment.sql
 
-# Closes the current WAL segment, and returns its name.
+# Switches to a new WAL segment, and returns the name of the finished one, which can now be archived.
 # Writes: the rest of the segment
 IFS= read -rd '' SQL_CLOSE_WAL_SEGMENT <<'SQL' || true
     SELECT to_jsonb(pg_walfile_name(pg_switch_wal() - 1))
@@ -3316,10 +3324,11 @@ SQL
 
 # == has-commits.sql
 
-# Returns whether this instance has all of the given commits, {XID: TIME}, from another instance of the same
-# node. Commits are matched by their timestamps. WAL replay loses the timestamp of some of Spock's own commits.
-# Those match if their transaction id is committed. pg_xact_status needs a 64-bit transaction id, so each given
-# 32-bit id is extended by counting back from this instance's next id.
+# Returns whether this instance has all of the given commits, {XID: TIME}. They come from another instance
+# of the same node. A commit normally matches by its timestamp. But WAL replay loses the timestamps of some
+# of Spock's own commits, so a commit without one matches if pg_xact_status reports it as committed. That
+# function needs a 64-bit id, which is computed from the 32-bit XID and this instance's next transaction
+# id.
 sql_has_commits() {
   substitute_sql_parameters "$@" <<'SQL'
     SELECT to_jsonb(bool_and(CASE
@@ -3630,10 +3639,10 @@ SQL
 # nodes' replication metadata and schemas. Those are large, and only compare_node_metadata_and_schemas needs them.
 jq_merge_answers() {
   jq '
-    # Merges the query results of each instance into the facts that verification has gathered about a database.
-    # Verification may make several attempts to see that replication and archiving have caught up. A busy database
-    # might never catch up with a moving target. So the field `first` keeps the targets of the first attempt: each
-    # primary'\''s sync event, latest commits and WAL segment.
+    # Merges each instance'\''s query results into the facts that verification has gathered about a database.
+    # Verification repeats its queries until replication and archiving have caught up with each primary. The
+    # field `first` keeps what they must reach: the primary'\''s sync event, latest commits and WAL segment at the
+    # first attempt. With new targets for each attempt, a busy database might never catch up.
     def merge_query_results: reduce (inputs | to_entries[]) as {$key, $value} (input; .instances[$key] += $value)
       | (.instances[] | select(.state.is_primary)) |=
         (.first.sync_event //= .sync_event | .first.commits //= .state.commits | .first.segment //= .segment);
@@ -3647,8 +3656,8 @@ jq_merge_answers() {
 
 # == observation.sh
 
-# Prints how the nodes differ in their replication metadata and their schemas. Only the differences are printed, because
-# the complete data can take megabytes. The operator can accept the schema differences by giving their ID to --approve.
+# Prints how the nodes differ in their replication metadata and their schemas. The complete data is left out, because it
+# can take megabytes. Schema differences get an ID, with which the operator can accept them (--approve ID).
 compare_node_metadata_and_schemas() {
   local database="$1" bulk="$2"
   local drift differences id
@@ -3678,16 +3687,15 @@ jq_find_metadata_drift() {
     # backup, and `rebuilt` names a node that is known to have been rebuilt.
     def nodes: .metadata | keys[];
 
-    # Discards the saved metadata if it belongs to an earlier database with the same id. That is assumed if every
-    # node'\''s Postgres system identifier differs from the one that the last backup saved.
+    # Discards the saved metadata if it belongs to an earlier database with the same id. The sign of that is
+    # that every node'\''s Postgres system identifier has changed since the last backup.
     def drop_metadata_of_other_database:
       if any(nodes as $node | .metadata[$node].system == .saved_metadata[$node].system; .) then .
       else .saved_metadata = {} end;
 
-    # True if $node has been rebuilt. Such a node has only the Control Plane'\''s default replication sets and
-    # sequences. A node counts as rebuilt if its system identifier has changed since the last backup. A node that no
-    # backup has recorded counts as rebuilt if it was copied from another node. All other nodes are the
-    # `original_nodes`.
+    # True if $node has been rebuilt. A rebuilt node has only the Control Plane'\''s default replication sets and
+    # sequences. If the last backup recorded the node, the test is whether its system identifier has changed
+    # since. Otherwise the test is whether the node was copied from another node.
     def is_rebuilt($node): .metadata[$node] as $now | .saved_metadata[$node] as $before
       | $node == .rebuilt or if $before then $before.system != $now.system else $now.source != null end;
     def original_nodes: nodes as $node | select(is_rebuilt($node) | not) | $node;
@@ -3701,8 +3709,8 @@ jq_find_metadata_drift() {
         | $before == null or $before == (.metadata[$other] | part); .))
       | .saved_metadata[$node] | part | values;
 
-    # Returns the nodes that were not rebuilt, starting with the source node of the rebuilt $node. If no backup has
-    # saved metadata for $node, these nodes show what its metadata should be.
+    # Returns the nodes to use as a model for the rebuilt $node, when no backup has saved its metadata. These
+    # are the nodes that were not rebuilt. The node from which $node was copied comes first.
     def model_nodes($node): .metadata[$node].source as $source | [original_nodes] | sort_by(. != $source)[];
 
     # True if a sequence is behind its earlier state $before. This also works for a sequence that counts down.
@@ -3713,14 +3721,15 @@ jq_find_metadata_drift() {
       [saved_value($node; .sequences[$name].definition), .metadata[$node].sequences[$name].definition][0] as $definition
       | .saved_metadata[$node].sequences[$name] | values | .definition = $definition;
 
+    # Quotes a value as a SQL string literal.
     def literal: if . == null then "NULL" else "\u0027\(gsub("\u0027"; "\u0027\u0027"))\u0027" end;
     # Wraps a SQL statement so that Spock does not replicate it to the other nodes.
     def unreplicated: "SET spock.enable_ddl_replication = off; \(.)";
 
-    # Returns the replication sets that contain $table on a node. For a partitioned table, `default_insert_only` counts
-    # as `default`. Spock picks either, depending on how the table was created, and rows replicate according to the
-    # partitions'\'' sets anyway. A partitioned table in no set at all is still a problem, because Spock would not copy
-    # its partitions to a new node.
+    # Reads a node'\''s metadata, and returns the replication sets that contain $table. For a partitioned table,
+    # `default_insert_only` is returned as `default`. Spock picks either set, depending on how the table was
+    # created. The choice is harmless, because only the partitions'\'' sets decide which rows replicate. A
+    # partitioned table does need some set, or Spock would not copy its partitions to a new node.
     def membership($table): . as $node_metadata | .tables[$table] | values
       | if $node_metadata.parents[$table] then map(.set |= sub("^default_insert_only$"; "default")) | unique else . end;
 
@@ -3728,7 +3737,7 @@ jq_find_metadata_drift() {
     def expect_table($node; $table): .metadata as $metadata | ($metadata[$node] | membership($table)) as $now
       | if is_rebuilt($node) then
           first((saved_value($node; .tables[$table]) | {sets: ., is_certain: true}),
-            # A row filter is often specific to its node, so a filter taken from another node is only a suggestion.
+            # Else copy another node'\''s sets. A row filter makes that uncertain, as filters often differ by node.
             ($metadata[model_nodes($node)].tables[$table] | values | {sets: ., is_certain: all(.filter == null)}))
         else
           [$metadata[original_nodes] | membership($table)] as $all
@@ -3767,9 +3776,9 @@ jq_find_metadata_drift() {
       | {$node, kind: "set", is_certain: true, text: "the replication set \($set) on \($node) is missing or differs",
         sql: "SELECT spock.repset_\(if $now[$set] then "alter" else "create" end)(\($set | literal), \($actions | map(tostring) | join(", ")));"};
 
-    # True if $node should subscribe to the replication set $set of $provider. When the Control Plane adds a node, that
-    # node'\''s subscriptions get only the default sets, in both directions. The last backup shows which other sets a
-    # subscription needs. Without such a backup, the subscriptions between surviving nodes are the model.
+    # True if $node should subscribe to the replication set $set of $provider. The metadata saved at the last
+    # backup decides. If there is none, the surviving nodes'\'' subscriptions to each other decide. This matters
+    # because the Control Plane gives only the default sets to the subscriptions to and from a new node.
     def should_subscribe($node; $provider; $set):
       if .saved_metadata[$node].subscriptions[$provider] and .saved_metadata[$provider].sets[$set] then
         any(.saved_metadata[$node].subscriptions[$provider].sets[]; . == $set)
@@ -3778,7 +3787,7 @@ jq_find_metadata_drift() {
         | any(.metadata[].tables[][]; .set == $set) and ($others == [] or IN($set; $others[].sets[]))
       end;
 
-    # Finds the replication sets that a subscription to or from a rebuilt node lacks.
+    # Finds the replication sets that are missing from a subscription, if either of its nodes was rebuilt.
     def subscription_drift: nodes as $node | (.metadata[$node].subscriptions | to_entries[]) as {key: $provider, $value}
       | select(.metadata[$provider] and (is_rebuilt($node) or is_rebuilt($provider)))
       | ((.metadata[$provider].sets | keys) - $value.sets)[] as $set | select(should_subscribe($node; $provider; $set))
@@ -3787,9 +3796,9 @@ jq_find_metadata_drift() {
         sql: "SELECT spock.sub_add_repset(\($value.name | literal), \($set | literal));",
         repair: "\($node) may be missing rows of \($provider), because it did not subscribe to the set \($set)"};
 
-    # Finds the sequences that have restarted on a rebuilt node, because copying a node does not copy their values. Each
-    # node usually takes its values from a separate range. If no backup has recorded a sequence, the lost node'\''s
-    # range is unknown, so the suggested statement starts a new range far above all values in use.
+    # Finds the sequences that have started over on a rebuilt node, and suggests SQL to advance them. Copying a
+    # node does not copy sequence values. Each node usually has its own range of values, which a backup records.
+    # Without a backup, the SQL starts a new range far above all values in use.
     def sequence_drift: rebuilt_nodes as $node
       | (.metadata[$node].sequences | to_entries[]) as {key: $name, value: $now}
       | [expected_sequence($node; $name)][0] as $before
@@ -3818,6 +3827,7 @@ jq_find_metadata_drift() {
       | {$node, kind: "view", is_certain: true, text: "the materialized view \($name) on \($node) is empty",
         sql: ("REFRESH MATERIALIZED VIEW \($name);" | unreplicated)};
 
+    # Finds the Postgres extensions that a rebuilt node lacks.
     def extension_drift: rebuilt_nodes as $node
       | (first(saved_value($node; .extensions), .metadata[model_nodes($node)].extensions)
         - .metadata[$node].extensions)[]
@@ -3834,10 +3844,10 @@ jq_find_metadata_drift() {
 
 # == compare-schemas.jq
 
-# Prints a sentence for each difference between the schemas of a database's nodes. The input's `schemas` has one {node,
-# schema, local} for each node. `local` lists the tables that the node does not replicate. Those tables are skipped
-# here, because find-metadata-drift.jq already reports them.
-# These sentences are a stored format: etcd keeps those that the operator has approved, so do not reword them.
+# Prints a sentence for each difference between the schemas of a database's nodes. The input's `schemas` is
+# an array of {node, schema, local}. `local` lists a node's unreplicated tables. They are skipped here,
+# because find-metadata-drift.jq already reports them.
+# Do not reword the sentences: when the operator approves a difference, its sentence is stored in etcd.
 jq_compare_schemas() {
   jq '
     def describe($subject): group_by(.value) | select(length > 1)
@@ -3854,10 +3864,10 @@ jq_compare_schemas() {
 }
 
 # == approvals.sh
-# The operator approves a repair by passing its ID to --approve. That command stays in shell histories and automated
-# jobs, and must not approve a similar difference later. So an ID is a hash of what the operator was shown, and can be
-# applied only once. etcd keeps each database's applied IDs. If a new repair would get one of those IDs, its ID is
-# hashed again, so that the old command approves nothing.
+# Makes each approval of a repair work only once. The operator approves a repair with --approve ID. That command stays
+# in shell histories and automated jobs, and must not approve a similar repair later. So the ID is a hash of what the
+# operator was shown, and etcd lists the IDs that each database has used. If a new repair's ID is on that list, the ID
+# is hashed again to get an unused one.
 
 # Prints the --approve IDs that have already been applied to a database, as a JSON array. Fails if etcd does not answer.
 get_used_approval_ids() {
@@ -3865,9 +3875,9 @@ get_used_approval_ids() {
   retry_once get_etcd_value "plan-recovery/approvals/${database}" | jq -sc 'add // []'
 }
 
-# Prints the ID that the operator must pass to --approve to accept a difference between nodes, or fails. The ID is a
-# hash of the argument `description`. make_approval_id in offer-choices.sql does the same for row repairs, whose
-# descriptions never leave Postgres.
+# Prints an unused --approve ID, with which the operator can accept the difference between nodes in `description`.
+# Row repairs get their IDs from make_approval_id in offer-choices.sql instead, because their descriptions must stay
+# inside Postgres.
 get_approval_id() {
   local database="$1" description="$2"
   local used hash
@@ -3905,13 +3915,13 @@ jq_list_stopped_instances() {
 #   failovers          the Patroni failovers that may have skipped commits, and so require a comparison of all tables
 jq_assess_database() {
   jq '
-    # Lists the recent failovers of a database'\''s nodes that have not been checked for skipped commits. When Patroni
-    # fails over by itself, a subscriber can skip the new primary'\''s first commits, and the replication positions soon
-    # show no trace of that.
-    # Each promotion begins a timeline, and Patroni records that timeline'\''s leader. If two timelines in a row have
-    # the same leader, the leader has only restarted, and nothing was skipped. If a leader is unknown, a failover is
-    # assumed. Patroni records no leader for timeline 1, but that leader must be the only instance whose data did
-    # not begin as a copy.
+    # Lists a database'\''s recent failovers that still need a check for skipped commits. When Patroni fails over
+    # by itself, a subscriber can skip the new primary'\''s first commits. The replication positions soon hide
+    # that.
+    # Failovers are found from timelines: each promotion begins one, and Patroni records its leader.
+    #   The same leader as in the previous timeline: the leader has only restarted, and nothing was skipped.
+    #   A different or unknown leader: this counts as a failover.
+    # Patroni records no leader for timeline 1. That leader is the one instance that was not created as a copy.
     def list_unchecked_failovers($primaries):
       [. as $db | $primaries[] | . as $primary | $db.nodes[.node] as $node
         | ({"1": (select(.irregularities.is_copy == false).id // null)} + $node.leaders
@@ -3920,18 +3930,20 @@ jq_assess_database() {
         | select($leader == null or $leader != $leaders["\(.timeline - 1)"])
         | select(IN(.history; $node.checked_timelines[]?) | not)
         | {node: $primary.node, key: "\($db.id):\($primary.node)/\(.history)"}];
-    # The rules that decide each database'\''s status in the final table. The arguments of a rule are its name, the
-    # status that it gives, its condition, the cause, and the remedy. Within first(...), only the first rule that
+    # The rules that decide each database'\''s status in the final table. A rule has five arguments: its name, the
+    # resulting status, its condition, the cause, and the remedy. Within first(...), only the first rule that
     # applies is reported.
     # A rule can add these fields to its finding:
-    #   is_final   waiting cannot fix the fault, and might hide it, so the finding is reported at once
-    #   settles    the finding may clear by itself, so the script waits and checks again. This is the default for
-    #              faults of instances and replication, unless they have is_final
-    #   note       rows may be missing even after the remedy, so this warning is saved, and all tables are compared
-    #   about      the objects that the finding concerns, such as a slot. An acceptance covers only these objects
+    #   is_final   report the finding at once, because waiting cannot fix the fault, and might hide it
+    #   settles    wait and check again, because the fault may clear by itself. This is the default for faults
+    #              of instances and replication that lack is_final
+    #   note       a warning that rows may be missing even after the remedy. Once saved, it makes verification
+    #              compare all tables
+    #   about      the affected objects, such as a slot. An operator who accepts the finding accepts it only for
+    #              these objects
     #   action     what the script does about the finding with --apply
-    # Returns the voting members of etcd that a patroni.yaml does not list. The input is that file'\''s etcd endpoints.
-    # $voters is the output of list_voting_members.
+    # Returns the voting members of etcd that are missing from an instance'\''s patroni.yaml. The input is the list
+    # of etcd endpoints in that file. $voters has a line NAME CLIENT_URLS for each voting member.
     def list_voters_not_in_config($voters):
       [values as $hosts | ($voters / "\n")[] / " " | select(IN((.[1] / ",")[] | sub(".*//"; ""); $hosts[]) | not)[0]];
     # Lists each reason why the nodes of a database may have different rows, such as missed or discarded commits.
@@ -3959,6 +3971,7 @@ jq_assess_database() {
       select(condition) | {$rule, $status, text: ([cause, remedy] | join(": "))};
     # Tells the operator to run SQL on a node.
     def run_on($node; $sql): "run on \($node): \($sql)";
+    # Wraps a value in single quotes, for SQL.
     def quoted: "\u0027\(.)\u0027";
     # Returns the SQL that changes a Postgres setting and reloads the configuration.
     def set($name; $value): "ALTER SYSTEM SET \($name) = \($value | quoted); SELECT pg_reload_conf();";
@@ -3977,9 +3990,9 @@ jq_assess_database() {
         "this script could not inspect the database"; "plan-recovery/log has the details. Run this script again"),
       rule("not-in-backup"; "broken"; .blocker == "not in backup"; .advice; empty);
 
-    # Checks the states that the API reports for a database and its services. The state "degraded" is ignored if an
-    # instance does not answer, which other rules report. Since Control Plane 0.11, even a deliberately stopped instance
-    # causes that state.
+    # Checks the states that the API reports for a database and its services. Ignores "degraded" while an
+    # instance does not answer, because other rules cover that instance. It may be stopped on purpose, which
+    # also makes the database "degraded" since Control Plane 0.11.
     def database_rules:
       first(
         rule("database-had-failed"; "excused"; had_failed; "the database had failed before the recovery"; empty),
@@ -4101,8 +4114,8 @@ jq_assess_database() {
         rule("behind"; "broken"; $is_behind;
           "\($it) is down or behind"; "a test message has not arrived. Check the Postgres logs of \($to) and \($from)"));
 
-    # Checks replication from a provider that does not answer queries. Such a provider cannot send a test message, so
-    # this relies on its subscribers to report that their subscriptions are down.
+    # Checks replication from a provider that does not answer queries. The usual test needs the provider to send
+    # a message. So this rule instead checks whether a subscriber reports its subscription as down.
     def unreachable_provider_rules($db; $primaries): .node as $to
       | .progress // {} | to_entries[] | .key as $from
       | select($db.nodes[$from] and (IN($from; $primaries[].node) | not))
@@ -4110,9 +4123,10 @@ jq_assess_database() {
       | rule("provider-unreachable"; "broken"; .value.is_down;
         "\($to) reports that replication from \($from) is down"; "check that \($from) runs, and that \($to) can reach it");
 
-    # Reports a replication set, table, subscription, sequence, view or extension that is missing or wrong on a node.
-    # The script waits and checks again, because a replicated DDL statement may still be on its way. On a rebuilt node,
-    # only a missing table can still arrive, so other differences are reported at once.
+    # Reports an object that is missing or wrong on a node: a replication set, table, subscription, sequence,
+    # view or extension. Verification first waits and checks again, because a DDL statement may still be
+    # replicating. A difference caused by a rebuild cannot clear that way, so it is reported at once. The
+    # exception is a missing table, which can still arrive.
     def drift_rules: rule("gap"; "broken"; true; .text; select(.sql) | run_on(.node; .sql))
       + {note: .repair, is_final: (.is_of_rebuilt and .kind != "missing table")};
 
@@ -4169,9 +4183,9 @@ jq_assess_database() {
       "a failover to \(.id) may skip the last commits of its primary, because spock.failover_slots_database is not set";
       "set it to \($db.name) in the postgresql_conf of the spec, and restart the instance") + {about: [.id]};
 
-    # Reports work that these scripts have begun and not finished, such as a new node that is still closed to clients.
-    # A node is also closed if somebody resubmits an old spec that still has the scripts'\'' pg_hba rule. recover.sh
-    # would not find that node by itself, so the suggested command then includes --database.
+    # Reports these scripts'\'' unfinished work, such as a new node that is still closed to clients.
+    # A user can also close a node by accident, by resubmitting an old spec with the pg_hba rule that rejects
+    # clients. The advice then includes --database, because recover.sh would not find that node by itself.
     def unfinished_work_rules: . as $db
       | (.nodes[] | rule("closed"; "broken"; .is_closed; "\(.name) is closed to clients, because its rebuild is unfinished";
           "run bash recover.sh" + if $db.is_being_rebuilt then "" else " --database \($db.id)" end),
@@ -4195,8 +4209,8 @@ jq_assess_database() {
       rule("repair-note"; "repair"; $notes != []; "when you have dealt with the warnings above (see Repairing a node in databases.md), "
         + "delete \(.run.data_dir)/plan-recovery/repairs/\(.id)"; empty);
 
-    # Reports differences between the nodes'\'' schemas. A migration may still be replicating, so each difference is
-    # checked a second time first.
+    # Reports differences between the nodes'\'' schemas. Verification looks twice before it reports a difference,
+    # because a migration may still be replicating.
     def schema_rules($primaries):
       ([.schema_differences[]?] - .accepted_differences) as $new | .run.approved as $approved
       | if all($primaries[]; .has_schema) | not then
@@ -4214,6 +4228,7 @@ jq_assess_database() {
     def are_rows_compared: .comparison.mode == "apply"
       and (.comparison.status == 0 or (.comparison.status == 78 and .verdict.run != .earlier_run));
 
+    # Returns each reason to compare the database'\''s rows, as text for the operator.
     def list_reasons_to_compare($primaries; $notes): .id as $id
       | [({verdict, losses, notes: ($notes | join("\n")), nodes: [$primaries[] | {node} + .irregularities]} | reasons),
         (list_unchecked_failovers($primaries) | unique_by(.node)[]
@@ -4243,6 +4258,7 @@ jq_assess_database() {
     def row_rules($primaries; $notes): list_reasons_to_compare($primaries; $notes) as $reasons
       | comparison_rules($primaries; $reasons), (select(needs_comparison($primaries; $reasons)) | {action: "compare"});
 
+    # Formats the length of an array out of $total, such as "2/3".
     def ratio($total): if $total == 0 then "-" else "\(length)/\($total)" end;
     # Whether a finding is a failed check, or a check that could not tell.
     def is_fault: .status == "broken" or .status == "unknown";
@@ -4278,8 +4294,8 @@ jq_assess_database() {
     # Collect the warnings about missing rows (`notes`) that have to be saved:
     # - each warning that is not saved yet
     # - each warning that another host has left in etcd
-    # - a saved warning about a health fault, if the rows have been compared since. Rows are never compared during
-    #   such a fault, so the fault must have happened again
+    # - a warning about a fault that has come back. If rows were compared after the warning was saved, the fault
+    #   had ended by then, because rows are never compared during such a fault
     | [.notes[]?] as $listed
     | ($listed - (.verdict.notes // "" | split("\n"))) as $uncompared
     | def unless_in($earlier): .note | values | select(IN($earlier[] | sub(" \\(noted [^)]*\\)$"; "")) | not);
@@ -4317,7 +4333,7 @@ may_have_missed_changes() {
   has_marker_file from-backup || { has_marker_file source && ! is_restored_data_current; }
 }
 
-# Prints a phrase for warnings, such as "after the backup". It says when the changes were made that the restore missed.
+# Prints a phrase for warnings, such as "after the backup": the period whose changes the restored etcd data lacks.
 describe_time_of_missed_changes() {
   if has_marker_file from-backup; then echo 'after the backup'; else echo "while ${RECOVERY_HOST} was cut off"; fi
 }
@@ -4343,8 +4359,8 @@ list_local_instances() {
   done
 }
 
-# Prints the second half of a warning: a database is deployed, but missing from the restored etcd data. The text also
-# says how to make the Control Plane adopt that database.
+# Prints the text that follows "database NAME was" in a warning about a deployed database that the restored etcd data
+# lacks. The text gives the cause, and says how to make the Control Plane adopt the database.
 describe_unknown_database() {
   local database="$1"
   local when stop_advice
@@ -4366,8 +4382,8 @@ get_restore_plan_field() {
   jq -Rsrc "fromjson? | objects | ${filter} | values" "${RUN_DIR}/restore-plan.json"
 }
 
-# Succeeds if the restored etcd data cannot have missed a failover, and so names the current primaries. The answer comes
-# from the restore plan. Earlier releases had no restore plan, so their marker file `current` is read too.
+# Succeeds if the restored etcd data is known to name the current primaries, with no failover since. The restore plan
+# records that answer. Earlier releases had no restore plan, and recorded it in the marker file `current`.
 is_restored_data_current() {
   local rule
   rule=$(get_restore_plan_field .promotion.rule) || abort
@@ -4425,7 +4441,7 @@ request_comparison_after_failover() {
 # The repair script saves the result of comparing a database's rows in etcd, under plan-recovery/verdicts/. Verification
 # can then report that result without reading any rows.
 
-# Prints the saved result of a database's last row comparison, or {} if there is none. jq_build_verdict describes it.
+# Prints the saved result of a database's last row comparison, or {}. For its fields, see jq_build_verdict.
 get_comparison_result() {
   local database="$1"
   retry_once get_etcd_value "plan-recovery/verdicts/${database}" | jq -sc 'add // {}' || die_etcd_unreadable
@@ -4435,9 +4451,9 @@ get_comparison_result() {
 
 # == acceptance.sh
 
-# Marks the findings that the operator has accepted in the databases' verification reports (REPORTS). Any remaining
-# REPAIR or AT RISK findings get an ID for --accept. The argument `mode` is `apply`, or `preview` if verification has
-# not saved its new warnings about missing rows.
+# Updates the verification reports in REPORTS: marks the accepted findings, and adds an --accept ID for any other REPAIR
+# or AT RISK findings. Pass `apply` as the `mode` if verification has saved its new warnings about missing rows.
+# Otherwise pass `preview`, and those warnings are read from the reports.
 mark_accepted_findings() {
   local mode="$1"
   local databases database report others id ids=''
@@ -4487,10 +4503,10 @@ warn_of_unknown_acceptance_ids() {
 
 # == identify-findings.jq
 
-# Prints the verification report of $database, with an `identity` for each finding that the operator can accept. The
-# identity is the rule's name plus the affected objects, so an acceptance survives a change of wording. Warnings about
-# missing rows are instead identified by their saved lines ($notes), which have timestamps. If $mode is `preview`, the
-# new warnings have not been saved, so they are taken from the report's to-do list, `actions`.
+# Prints the verification report of $database, adding an `identity` to each finding that the operator can
+# accept. The identity is the rule's name plus the affected objects, so an acceptance survives rewording.
+# For warnings about missing rows, the identity is instead their saved, timestamped lines ($notes). A
+# preview ($mode) has not saved its new warnings, so those come from `actions`, the report's to-do list.
 jq_identify_findings() {
   jq '
     select(.id == $database)
@@ -4501,12 +4517,14 @@ jq_identify_findings() {
 
 # == mark-accepted.jq
 
-# Reads a database's verification report, and sets `is_accepted` on the findings that the operator has accepted.
-# $id is the --accept ID for the remaining findings. If the operator has passed that ID (in $given), those findings are
-# accepted too. Otherwise the ID is offered in the field `acceptance_id`. Any change adds the action `accept`, which
-# saves the accepted findings in etcd.
-# When a finding disappears, its acceptance is deleted. In a broken or unverified database the acceptance is kept,
-# because the check behind the finding may just have been skipped.
+# Reads a database's verification report, and sets `is_accepted` on the findings that the operator has
+# accepted.
+# $id is the ID with which the operator can accept all remaining findings. $given lists the IDs passed with
+# --accept. If $given includes $id, the remaining findings are accepted too. Otherwise the report offers $id
+# in its field `acceptance_id`.
+# If the set of accepted findings has changed, adds the action `accept`, which saves that set in etcd.
+# A finding that has disappeared loses its acceptance, unless the database is broken or unverified. In such
+# a database, the check behind the finding may just have been skipped.
 jq_mark_accepted() {
   jq '
     [.accepted_findings[]?] as $before | [.findings[].identity | values] as $current
@@ -4523,6 +4541,7 @@ jq_mark_accepted() {
 # == report.sh
 # Prints the final table of the databases, and adds their verdicts to the event log and the summary.
 
+# Prints a table of the databases' statuses, from their verification reports. Also logs and summarizes the statuses.
 report_databases() {
   local reports="$1"
   local table line events summary
@@ -4606,9 +4625,9 @@ jq_summarize_databases() {
     def natural_key: [[strings | scan("[0-9]+|[^0-9]+") | if test("^[0-9]") then tonumber else . end], .];
     def unique_names: unique_by(natural_key);
 
-    def names: map(.id) | unique_names | join(", ");
+    def database_names: map(.id) | unique_names | join(", ");
 
-    "Databases: " + (group_by(.status) | map("\(if length > 3 then length else names end) \(.[0].status)") | join("; "))
+    "Databases: " + (group_by(.status) | map("\(if length > 3 then length else database_names end) \(.[0].status)") | join("; "))
       + if any(.[].findings[]; .is_accepted | not) then ". The table above says what is left" else "" end,
     "Statuses: \(map({(.id): .status}) | add | tojson)"' "$@"
 }
@@ -4823,8 +4842,8 @@ run_in_temporary_service() (
 )
 
 # == swarm/database-services.sh
-# Recreates the databases' networks and services in a new Swarm. The Control Plane stores their complete specs, but
-# deploys them only in a database update. An update needs a running primary, so these scripts must deploy them first.
+# Recreates the databases' networks and services in a new Swarm, from the specs that the Control Plane has stored. The
+# Control Plane cannot do this itself: it deploys them only in a database update, which needs a running primary.
 
 # Recreates the missing networks and services of every database, for the hosts that are in this Swarm. A failure only
 # causes a warning, so that one database cannot delay the others or the recovery. Verification reports that database
@@ -4950,9 +4969,9 @@ record_approval_ids_as_applied() {
 
 # == losses.sh
 
-# Records in etcd that a promotion has been checked for skipped commits. Without this record, verification would compare
-# all tables. The argument `timeline` has the form DATABASE:NODE/CHECKSUM. CHECKSUM is that of the timeline history file
-# that Postgres wrote at the promotion.
+# Records in etcd that a promotion has been checked for skipped commits, so that verification need not compare all
+# tables. `timeline` identifies the promotion as DATABASE:NODE/CHECKSUM. The checksum is taken of the timeline history
+# file that Postgres wrote at the promotion.
 record_checked_timeline() {
   local timeline="$1"
   # Change: etcdctl put plan-recovery/timelines/<node>/<timeline>
@@ -5050,7 +5069,7 @@ run_bundle_script() {
   if [[ -n "${given}" ]]; then mapfile -t options <<<"${given}"; fi
   EXIT_HOOKS+=(stop_child_scripts)
   run_child_script "${name%.sh}" "${script}" "${arguments[@]}" "${options[@]}" || status=$?
-  # Status 3 means that a dry run has passed. With any other failure, the child has already printed its own error.
+  # Status 3 is a success: the dry run has passed. On a failure, exit silently, as the child has printed its own error.
   if ((status != 0 && status != 3)); then exit "$((status == 1 ? 70 : status))"; fi
 }
 
@@ -5109,9 +5128,9 @@ has_generated_config() {
 # effects that a dry run finds. With --apply, the script works them out again, and stops if one is new.
 
 # Declares one effect of this script, such as the removal of a host. A dry run adds the effect to the confirmation
-# prompt of recover.sh. With --apply, exits if the confirmed prompt lacked this effect. The arguments are:
+# prompt of recover.sh. With --apply, exits if the operator was asked but was not shown this effect. The arguments are:
 # - subject: what is affected (a host, a database or DATABASE:NODE)
-# - effect: KIND or KIND:VALUE:VALUE. Descriptions are not compared, so include every value that the description shows
+# - effect: KIND or KIND:VALUE:VALUE. Include every value from the description: only subject and effect are compared
 # - description: the text that the operator sees
 announce_planned_effect() {
   local subject="$1" effect="$2" description="$3"
@@ -5134,8 +5153,8 @@ exit_to_confirm_again() {
   exit 75
 }
 
-# Succeeds if the operator has confirmed this script's own effects in recover.sh. Fails in phases 2 to 4, which are
-# confirmed together with phase 1. Also fails in a child script, which is confirmed with its parent.
+# Succeeds if recover.sh has shown a confirmation prompt for this very script, and the operator has agreed. Phases 2 to
+# 4 have no prompt of their own, because phase 1's prompt covers them. Likewise, a parent's prompt covers its child.
 has_operator_confirmed_script() {
   can_prompt_operator && ! is_step_of_another_script && has_match -xF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
 }
@@ -5183,7 +5202,7 @@ record_events() {
     printf '%s\n' "${events}" >>"${EVENT_QUEUE}" || true
     return 0
   fi
-  # A colon after the script's name marks the line as an event, unlike an ordinary message that contains JSON.
+  # Put a colon after the script's name. That tells events apart from ordinary log messages that contain JSON.
   while IFS= read -r event; do LOG_NAME="${LOG_NAME}:" log "${event}"; done <<<"${events}" || true
   flush_to_disk "${LOG_FILE}" || true
   # Errors are not sent to syslog, because they may quote database rows, and syslog has more readers than our log.
@@ -5204,7 +5223,7 @@ log_change() {
 # prints a value returns an error, and a yes/no function aborts the script. Yes/no functions check the status of every
 # command themselves, because bash disables `set -e` inside a condition.
 
-# Exits after a failed command, as `set -e` would. A subshell only exits, and its parent shell reports the failure.
+# Ends the script after a failed command, as `set -e` would. A subshell exits silently: the main shell prints the error.
 abort() {
   local status="$?"
   if ((status == 0)); then status=1; fi
@@ -5260,9 +5279,9 @@ has_exit_status() {
   ((actual == expected)) || return "${actual}"
 }
 
-# Succeeds if a program has worked, even if its answer was negative, such as "not found". Fails on a malfunction. The
-# first argument is a regular expression for the negative answers. It is matched against "STATUS OUTPUT" in lower case.
-# A system error, such as a full disk, is always a malfunction, even if the program also reports invalid input.
+# Tells a program's answer (even "not found") from a malfunction, and succeeds for an answer. The regex `no` matches the
+# failures that are answers. It is tested on the exit status, a space and the lower-case output. A system error, such as
+# a full disk, is always a malfunction, even if `no` matches too.
 has_valid_answer() {
   local no="$1" status="$2" output="$3"
   if ((status == 0)); then return 0; fi
@@ -5286,8 +5305,8 @@ is_permission_or_io_error() {
   [[ "${output,,}" =~ ${pattern} ]]
 }
 
-# Exits with the error message of a program that failed unexpectedly. Returns the status instead if the program was
-# killed, timed out or printed nothing. The partial output of such a program is not shown, because it may have secrets.
+# Reports a program's unexpected failure, and exits. If the program was killed, timed out or printed nothing, this only
+# returns the program's status. Partial output is never shown, because it may contain secrets.
 report_program_failure() {
   local command="$1" status="$2" output="$3"
   if ((status > 128 || status == 124)) || [[ -z "${output}" ]]; then return "${status}"; fi
@@ -5298,8 +5317,8 @@ report_program_failure() {
   die 1 "${command} failed: ${output:0:500} (status ${status})" 'correct the cause, then run this script again'
 }
 
-# Reports a program's failure as an error, unless the failure only means "no". The first argument is a regular
-# expression that matches "STATUS OUTPUT" for such a negative answer (see has_valid_answer).
+# Exits with an error if a program has malfunctioned. A failure that is just an answer, such as "not found", is ignored.
+# The regex `no` matches such failures: see has_valid_answer.
 report_if_malfunction() {
   local no="$1" command="$2" status="$3" output="$4"
   has_valid_answer "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
@@ -5315,7 +5334,7 @@ is_successful() {
   ((status == 0))
 }
 
-# Runs a command and prints its output. Ignores a failure if "STATUS OUTPUT" matches the regex in the first argument.
+# Runs a command and prints its output. Tolerates the failures that match the regex `no`, such as "1 .*not found".
 get_output_allowing_failure() {
   local no="$1" command=("${@:2}")
   local output status=0
@@ -5354,9 +5373,9 @@ flush_to_disk() { with_timeout 600 sync --data -- "$@"; }
 # == heartbeat.sh
 # Prints "Still working" whenever a script has printed nothing for a while, so that it does not appear to hang.
 
-# Starts the background process that prints "Still working", unless a parent script has already done so. The process is
-# started from a subshell, because a direct child, even a disowned one, could make `wait` hang. When bash misses the
-# exit of a job, it keeps waiting as long as any child is left.
+# Starts the background process that prints "Still working", unless a parent script has already done so.
+# A subshell starts it, so that it is not a child of this script. A child, even a disowned one, could make `wait` hang:
+# if bash misses the exit of a job, `wait` blocks until all children have exited.
 start_heartbeat() {
   if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then return 0; fi
   mkfifo -- "${SCRATCH}/heartbeat"
@@ -5369,8 +5388,8 @@ start_heartbeat() {
   export PLAN_HEARTBEAT_FD
 }
 
-# Kills the process that prints "Still working", and waits for it to exit. The exit is detected by /proc/PID/cwd, which
-# disappears at once. The PID itself may remain for seconds, until init reaps the process.
+# Kills the process that prints "Still working", and waits for it to exit. Watches /proc/PID/cwd, which disappears as
+# soon as the process exits. /proc/PID itself can remain for seconds, until init reaps the process.
 stop_heartbeat() {
   local deadline=$((SECONDS + 3))
   if [[ -z "${HEARTBEAT_PID:-}" ]]; then return 0; fi
@@ -5560,8 +5579,8 @@ probe_port() {
   echo "${best}"
 }
 
-# Prints `open`, `refused` or `silent` (no answer) for a port. Fails if the error is on this machine. Printing `silent`
-# would be unsafe then, because a server that has quorum would appear to be down.
+# Connects to a port, and prints `open`, `refused` or `silent` (no answer). If a fault on this machine prevents the
+# attempt, fails instead of printing `silent`. Otherwise a server that has quorum could appear to be down.
 probe_ip_address() {
   local ip_address="$1" port="$2" seconds="$3"
   local error status=0
@@ -5579,8 +5598,8 @@ probe_ip_address() {
   fi
 }
 
-# Succeeds if a connection error means that the address is unreachable. The error "Cannot assign" counts only for IPv6,
-# where it usually means that IPv6 is disabled here. For IPv4, it means that this machine has run out of ports.
+# Succeeds if a connection error means that the address is unreachable. "Cannot assign requested address" counts only
+# for IPv6, where it usually means that IPv6 is disabled here. For IPv4, it means that this machine has no free ports.
 is_unreachable_error() {
   local address="$1" error="${2,,}"
   local network='unreachable|no route|is down|timed out|reset|protocol|not supported|invalid argument'
@@ -5629,9 +5648,9 @@ http_request() {
     --max-time "$((seconds * factor))" "${resolved[@]}" "${@:2}"
 }
 
-# Succeeds if the last curl command failed because of the server, the network or a certificate. Other failures, such as
-# a full disk, say nothing about the server. A local certificate that curl cannot read also counts. That is common on a
-# new machine or after a power cut, and must not stop the scripts that join the machine to the cluster.
+# Succeeds if the last curl command failed because of the server, the network or a certificate. That includes a local
+# certificate that curl cannot read, which is common on a new machine or after a power cut, and must not stop the
+# machine from joining the cluster. Fails for other local errors, such as a full disk: they say nothing about a server.
 is_http_or_network_error() {
   local status="$?"
   case "${status}" in
@@ -5804,10 +5823,10 @@ report_error() {
 }
 
 # == processes.sh
-# Ends the background jobs when a script exits. Their subshells are ended too, because a job does not forward signals.
+# Ends a script's background jobs when it exits. Also ends their child processes, because jobs do not forward signals.
 
-# Terminates all background jobs. All their processes are suspended first. Otherwise one of them could start a new
-# process, or report the termination of another as a failure.
+# Terminates all background jobs and their child processes. Every process is suspended first. A running process could
+# otherwise start a new child, or report an error when its child is terminated.
 stop_background_jobs() {
   local running pid frozen
   local -a pids
@@ -5882,7 +5901,7 @@ add_sudo() {
 
 # == swarm/sudo.sh
 
-# Prints a pattern for the commands that manage services, which need root.
+# Prints a regex for the commands that manage services. Advice to the operator shows such commands with sudo.
 get_service_command_pattern() {
   printf '%s\n' 'systemctl |docker (config|exec|info|kill|load|login|logs|network|node|pull|rmi|secret|service|stack|swarm|tag)\b'
 }
@@ -5896,7 +5915,7 @@ get_service_command_pattern() {
 # Rule: once sudo has lost the operator's terminal, a script stops printing, and cancels any prompt. The log still gets
 # every line.
 
-# Exports the PID of sudo in PLAN_TERMINAL_RELAY. sudo is taken to be the nearest ancestor process on another terminal.
+# Exports sudo's PID as PLAN_TERMINAL_RELAY. Assumes that sudo is the nearest ancestor process with another terminal.
 find_sudo_process() {
   local pid="$$" own_terminal='' parent terminal
   if [[ -n "${PLAN_TERMINAL_RELAY:-}" || ! -t 3 ]]; then return 0; fi
@@ -5998,7 +6017,7 @@ wait_for() {
   poll_until "${limit}" "${subject}" "${@:4}" || die_suggesting_longer_wait "${limit}" "${subject}" "${way_out}"
 }
 
-# Exits with a timeout error. Suggests a longer wait with --wait-factor first, and the argument `way_out` second.
+# Exits with a timeout error that suggests --wait-factor. `way_out` says what to do if the longer wait times out too.
 die_suggesting_longer_wait() {
   local limit=$(($1 * ${WAIT_FACTOR:-1})) subject="$2" way_out="$3"
   die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" \
@@ -6051,8 +6070,8 @@ use_bundled_tools() {
   info "This copy of the bundle has no tools/${architecture}: using this host's tools"
 }
 
-# Verifies the checksums of the bundled tools. Hashing takes about a second, which would prolong the outage in phases 2
-# to 4. So a script skips the hashing if its parent, such as recover.sh, has done it and no file has changed since.
+# Verifies the checksums of the bundled tools. Skips the check if a parent script, such as recover.sh, has made it and
+# no tool has changed since. Hashing takes about a second, which would prolong the outage in each of phases 2 to 4.
 require_bundled_tool_checksums() {
   local folder="$1" architecture="$2" expected="$3"
   local files found
@@ -6133,11 +6152,11 @@ require_base_tools() {
   fi
 }
 
-# Runs a command, and fails if the program rejects one of its options.
+# Tests whether a program supports the given options, by running it with them. Fails if it reports a usage error.
 has_support_for_options() { is_successful '^[12] .*(unrecognized|unknown|invalid option|bad arg|usage)' "$@"; }
 
-# Exits if any of the programs below is BusyBox's version, which lacks options that the scripts use. This check runs
-# first, because BusyBox's errors would otherwise look like a lock conflict or a damaged file.
+# Exits if a standard program, such as flock or gzip, is BusyBox's version, which lacks options that the scripts use.
+# This check runs first, because BusyBox's errors would otherwise look like a lock conflict or a damaged file.
 require_no_busybox() {
   local busybox name path
   local -a applets=()
@@ -6183,16 +6202,16 @@ step() {
   shift
   print_review_section_title # the previous step may have run a script that printed another title
   record_event step title="${title}"
-  # Hide a leading step number such as 2.3, which could be confused with a script's number on screen. The log keeps the
-  # number, because `plan explain` and `plan record` need it.
+  # Hide a leading step number such as 2.3, because the operator could mistake it for the number in a script's name. The
+  # log keeps the step number, because `plan explain` and `plan record` need it.
   if [[ "${title}" =~ ^([1-8]\.[1-4][a-f]?,?\ )+ ]]; then title="${title#"${BASH_REMATCH[0]}"}"; fi
   if is_dry_run; then
     print_dry_run_detail "  ${title}"
     for line in "${plan[@]}"; do print_dry_run_detail "    ${line}"; done
     if ((${#plan[@]} == 0)); then show_planned_changes "$*"; fi
   else
-    # Under recover.sh, cut the title off at the word "If". The rest describes an action that may not be needed, and
-    # the step prints its own message if it takes that action.
+    # A title may end in a sentence such as "If a promotion is unfinished, ...". Under recover.sh, hide that sentence.
+    # Its action may not be needed, and the step prints its own message if it is.
     if is_run_by_recover_sh; then line="${title%%If *}"; else line="${title}"; fi
     if [[ -n "${line}" ]]; then print_line "${line%. }"; fi
     for line in "${plan[@]}"; do info "  ${line}"; done

@@ -223,7 +223,7 @@ preflight() {
 apply() {
   if [[ "${SWARM_MEMBERSHIP}" != 'member' ]]; then
     # Rarely: this machine is not in the Swarm of ${RECOVERY_HOST}
-    step "6.1a Join the Swarm of ${RECOVERY_HOST}, which stops the containers of any other Swarm" join_swarm
+    step "6.1a Join the Swarm of ${RECOVERY_HOST}. Containers that another Swarm runs on this machine are stopped" join_swarm
   fi
   # Rarely: this machine is a new Swarm node
   if is_new_swarm_node; then step "6.1a Pin ${SERVICE} to this Swarm node" pin_service_to_new_node; fi
@@ -269,7 +269,7 @@ exit_if_already_rejoined() {
   if is_service_start_allowed && has_joined "${HOST}" "${API_URL}"; then exit_already_done; fi
 }
 
-# Exits unless a host that is already a voting member still has the disk with which it joined.
+# Exits unless this host still has the disk with which it rejoined etcd. Applies only if it is already a voting member.
 require_disk_that_joined_cluster() {
   if is_service_start_allowed || { is_recovery_dir_current && is_original_etcd_moved_aside; } \
     || has_joined "${HOST}" "${API_URL}"; then
@@ -289,7 +289,7 @@ require_reattachable_host() {
   if [[ -z "${mode}" ]]; then die 78 'a Control Plane older than 0.7 cannot reattach a host' "${REJOIN_ADVICE}"; fi
 }
 
-# Exits unless no other server is joining. etcd admits one learner at a time.
+# Exits unless etcd can admit this server now. Only one server can join at a time, because etcd allows only one learner.
 require_no_other_learner() {
   local learner
   if [[ "${MEMBERSHIP}" == 'learner' ]]; then return; fi
@@ -378,9 +378,9 @@ start_and_rejoin_etcd() {
 
 # == changes.sh
 
-# Prints the changes that this script may make, with current addresses and values filled in. Pass a step's command to
-# print only that step's changes, or '' to print all changes with their conditions. A dry run needs no conditions,
-# because it shows only the steps that would run.
+# Prints the changes that this script may make, with current addresses and values filled in. Given '', prints every
+# change with the conditions under which it happens. Given a step's command, prints only that step's changes, for a dry
+# run. The conditions are then left out, because a dry run shows only the steps that would run.
 # Each row of CHANGES is FUNCTION|OPTION|CONDITIONS|CHANGE. A row with an OPTION is skipped unless that flag was given.
 show_planned_changes() {
   local step_command="$1"
@@ -417,10 +417,10 @@ fill_in_variables() {
 }
 
 # == new-addresses.sh
-# A host has "moved" if its IP address differs from the inventory's. Each script first writes the new addresses into its
-# variables, so that other functions need not handle moves.
+# A host has "moved" if its IP address differs from the inventory's. Each script begins by putting the new addresses
+# into its address variables. The rest of the script can then ignore moves.
 #
-# A script learns of moves from --address and --moved, from the API's list of hosts, and from plan-recovery/addresses.
+# A script learns of moves from --address, --moved, the API's list of hosts, and the file plan-recovery/addresses.
 # Each script saves the known moves in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
 
 has_any_address_changed() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
@@ -589,8 +589,8 @@ start_returning_service() {
   fi
 }
 
-# Exits if a service's task has failed, and shows the task's error. Returns if a task is running, or if the tasks cannot
-# be listed. Looks at the two newest tasks, because the newest has no error while it waits out the restart delay.
+# Exits with Swarm's error if a service has failed to start. Passes if a task is running, or if Docker cannot list the
+# tasks. Reads the two newest tasks, because a task that is waiting to restart does not show the previous task's error.
 require_no_service_error() {
   local service="$1"
   local error
@@ -606,8 +606,8 @@ require_no_service_error() {
   fi
 }
 
-# Prints the state of a returning host's API. If the Control Plane is not running, prints `no container` or `swarm
-# error`. The latter is permanent: Docker has given up rejoining the Swarm after --force-new-cluster on another manager.
+# Prints the state of a returning host's API, or why its Control Plane is down: `no container` or `swarm error`. A Swarm
+# error is permanent: Docker has given up rejoining after another manager ran --force-new-cluster.
 probe_returning_service() {
   local service_state node_state
   service_state=$(get_service_state) || return
@@ -870,8 +870,8 @@ probe_control_plane_image() {
 }
 
 # Tags the Control Plane's image on this machine, so that its service can start without a registry. The service then
-# asks for NAME:TAG, but Swarm's pull has left the image with only a digest. A failure only causes a warning, because
-# most hosts have a registry.
+# needs a local image named NAME:TAG. But Swarm pulls images by digest, which leaves them untagged. If tagging fails,
+# this only warns, because most hosts have a registry.
 tag_control_plane_image() {
   local image
   if image=$(retry_once probe_control_plane_image); then
@@ -925,10 +925,10 @@ has_image_tag() {
 # the etcd key plan-recovery/cleared/HOST. Removing the host's instances again deletes that key.
 # Reason: a node that started on old data would lack every change made since it was dropped.
 
-# Prints nothing once this host has set aside the data of its dropped instances. Until then, prints:
-#   - on the recovery host, the directories to move
-#   - on any other host, the databases that are waiting for this host to confirm the move in etcd
-# The recovery host need not confirm anything, because the script that re-adds instances runs there and sees the disk.
+# Prints what is left to do about the data of this host's dropped instances, or nothing once that data is set aside:
+#   - on the recovery host, the directories that still have to be set aside
+#   - on any other host, the databases that are waiting for this host's confirmation in etcd
+# The recovery host needs no confirmation, because the script that re-adds instances runs there and sees the disk.
 list_pending_instance_cleanup() {
   local records="$1"
   if [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then
@@ -938,8 +938,8 @@ list_pending_instance_cleanup() {
   fi
 }
 
-# Prints the directories of this host's dropped instances. Checks each database's current spec as well as etcd's list of
-# removed hosts. That list alone proves nothing, because it is written before the removal request, which may fail.
+# Prints the directories of this host's dropped instances. An instance counts as dropped only if it is gone from its
+# database's spec. etcd's list of removed hosts is not enough, because it is written before the removal, which may fail.
 list_dropped_instance_directories() {
   local records="$1"
   local databases database directories spec
@@ -970,10 +970,10 @@ read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
 
 die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
 
-# Prints one JSON object with this bundle's etcd keys, Patroni's keys and the Control Plane's instances, or exits. All
-# are read at the same etcd revision. Any arguments are further key prefixes to read. See jq_decode_records. Looking up
-# the Control Plane's key prefix takes another etcd login. So the first attempt assumes KEY_ROOT, which is usually
-# empty, and the prefix is looked up only if that attempt fails.
+# Prints the databases' state in etcd as one JSON object (see jq_decode_records), or exits. It has the recovery's keys,
+# Patroni's keys and the Control Plane's instances, all at one revision. Arguments are further key prefixes to read.
+# The first attempt assumes that the Control Plane's keys begin with KEY_ROOT, which is usually empty. Their real prefix
+# is looked up only if that attempt fails, because the lookup costs another etcd login.
 # shellcheck disable=SC2120  # most callers need no further prefix
 read_etcd_database_state() {
   local records root
@@ -1017,8 +1017,8 @@ jq_decode_records() {
       + ([("accepted baselines cleared holds losses promotions quarantine removed repairs restore retired schemas",
           "set-up timelines verdicts" | . / " ")[]
         as $folder | {($folder): below("plan-recovery/\($folder)/")}] | add)
-    # Ignore a quarantine whose saved creation time differs from the instance'\''s. An instance that was removed and
-    # added again has the same id, but must not inherit the old quarantine.
+    # Keep a quarantine only if the `created_at` saved with it matches the instance'\''s. An instance that was
+    # removed and added again has the same id, but must not inherit the old quarantine.
     | .quarantine as $records | .quarantine = [.instances[] | ($records[.id] | values) as $record
       | select($record.created_at == .created_at) | . + $record]' "$@"
 }
@@ -1027,8 +1027,8 @@ jq_decode_records() {
 
 # == list-waiting-databases.jq
 
-# Reads the result of read_etcd_database_state, and prints the databases from which an instance on $host has been
-# dropped. Prints nothing if $host has already recorded that it has moved the data of those instances aside.
+# Prints each database that has dropped an instance on $host. Prints nothing once $host has recorded in etcd
+# that the old data of those instances is set aside. Reads the output of read_etcd_database_state.
 jq_list_waiting_databases() {
   jq '
     select(.cleared[$host] == null and .removed != {})
@@ -1082,7 +1082,7 @@ jq_list_dropped_directories() {
 # data can be that old if it came from a backup, or from a server that a network partition had cut off. These functions
 # delete nothing.
 
-# Prints a phrase for warnings, such as "after the backup". It says when the changes were made that the restore missed.
+# Prints a phrase for warnings, such as "after the backup": the period whose changes the restored etcd data lacks.
 describe_time_of_missed_changes() {
   if has_marker_file from-backup; then echo 'after the backup'; else echo "while ${RECOVERY_HOST} was cut off"; fi
 }
@@ -1127,8 +1127,8 @@ data, because adding the instance again rewinds it"
   done <<<"${unknown}"
 }
 
-# Prints the second half of a warning: a database is deployed, but missing from the restored etcd data. The text also
-# says how to make the Control Plane adopt that database.
+# Prints the text that follows "database NAME was" in a warning about a deployed database that the restored etcd data
+# lacks. The text gives the cause, and says how to make the Control Plane adopt the database.
 describe_unknown_database() {
   local database="$1"
   local when stop_advice
@@ -1186,10 +1186,10 @@ describe_how_to_stop_instances() {
 # State in plan-recovery/, on disk or in etcd: holds, promotions, stopped
 
 # == promote-script.sh
-# These functions run promote.sh if it may have work to do. No other script promotes a replica.
+# These functions run promote.sh whenever it may be needed. It is the only script that promotes a replica.
 
-# Runs the promote script if a node is held, an instance is quarantined, or a promotion is unfinished. This host's files
-# are checked first, because that is faster than asking etcd, and a held node accepts no writes while it waits.
+# Runs promote.sh if a node is held, an instance is quarantined, or a promotion is unfinished. Looks for marker files on
+# this host before asking etcd, which is slower. Speed matters, because a held node accepts no writes.
 run_promote_script_if_needed() {
   local records
   if has_any_file plan-recovery/{holds,stopped}/*; then records='local'; else records=$(list_promotion_keys); fi
@@ -1233,8 +1233,8 @@ require_host_address() {
   require_hairpin_nat
 }
 
-# Exits if /etc/machine-id differs from the inventory's ID for this host. There are two exceptions, both for replacement
-# machines. A machine without credentials is not checked, and the ID saved by record_machine_id is accepted too.
+# Exits if /etc/machine-id differs from the inventory's ID for this host. A replacement machine passes in two cases: it
+# has no etcd credentials yet, or record_machine_id has saved its ID.
 require_machine_id() {
   local actual='missing' recorded='none'
   if [[ -z "${MACHINE_ID}" ]] || ! has_generated_config .; then return; fi
@@ -1319,7 +1319,7 @@ require_ports_match_inventory() {
   done
 }
 
-# Prints where a container's configuration file is on this host, or nothing.
+# Prints the path on this host of a Control Plane container's configuration file, or nothing if there is none.
 get_config_path() {
   local container="$1"
   local path mounts
@@ -1377,8 +1377,8 @@ print_nat_advice() {
 }
 
 # Exits unless this machine can connect to its own translated address (hairpin NAT). The scripts reach this host's API
-# and etcd at that address, but not every router supports such connections. A refused connection passes if the API's
-# port is closed on loopback too, because the Control Plane is then simply stopped.
+# and etcd at that address, but not every router supports such connections. If the connection is refused, tries the
+# API's port on loopback. If that port is closed too, the check passes, because the Control Plane is simply stopped.
 require_hairpin_nat() {
   local port
   port=$(probe_port "${API_URL}")
@@ -1392,9 +1392,9 @@ require_hairpin_nat() {
 
 # == swarm/power-cut.sh
 
-# Exits unless Docker's data directory is writable, and the clock is within the validity of the Swarm certificate. With
-# the argument `force-new-cluster`, an expired certificate may pass, because forcing a new Swarm cluster renews it. The
-# path is read from daemon.json, because "docker info" needs a running Docker, and takes 20 s without a leader.
+# Exits unless Docker's data directory is writable, and the Swarm certificate is valid according to the clock.
+# With the argument `force-new-cluster`, accepts an expired certificate if forcing a new Swarm cluster can renew it.
+# The directory's path comes from daemon.json: "docker info" needs a running Docker, and takes 20 s without a leader.
 require_usable_machine() {
   local purpose="${1:-}"
   local docker_root='' certificate
@@ -1586,7 +1586,7 @@ probe_docker_command_effect() {
   esac
 } 2>/dev/null
 
-# Prints the second argument if a Swarm service exists, and the third if it does not. Fails if Docker cannot tell.
+# Checks whether a Swarm service exists, and prints the word `if_present` or `if_absent`. Fails if Docker cannot tell.
 probe_service_existence() {
   local service="$1" if_present="$2" if_absent="$3"
   local error
@@ -1706,7 +1706,7 @@ require_synchronized_clock() {
   fi
 }
 
-# Exits unless this machine has the certificate files that are needed to call the API, if it uses TLS.
+# Exits unless this machine has the certificate files for calling the API. An API without TLS needs none.
 require_api_certificates() {
   local argument
   for argument in "${API_TLS[@]}"; do
@@ -1813,8 +1813,8 @@ exit_already_done() {
 }
 
 # Succeeds if this bundle may continue the recovery with the given ID. The recovery must have begun on RECOVERY_HOST,
-# with this bundle or with a bundle that differs only in its timeouts. Changing a timeout changes a bundle's ID (PLAN),
-# but not its digest PLAN_FAMILY. So each new recovery ID includes that digest.
+# with this bundle or with one that differs only in its timeouts. Such bundles have different IDs (PLAN), so they are
+# recognized by PLAN_FAMILY: a digest that ignores timeouts, and is part of every new recovery ID.
 is_recovery_of_this_bundle() {
   local recovery_id="$1"
   [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ ]] \
@@ -1945,9 +1945,9 @@ is_login_denied() {
 # ==== 5. State ========================================================================================================
 
 # == progress.sh
-# Works out how far a recovery has come on this host, from the marker files in the recovery's directory. Any one of
-# several files proves that a stage was reached. So a stage is not repeated if someone deletes a file by accident. The
-# file names of earlier releases are recognized too.
+# Works out how far a recovery has come on this host, from the marker files in the recovery's directory.
+# A stage leaves several marker files, and any one of them is enough. Deleting one by accident therefore does not make a
+# script repeat the stage. The file names that earlier releases used count too.
 
 # Succeeds if a recovery's directory shows that any of the given jobs has finished. A job is a script, such as `verify`.
 has_finished_job() {
@@ -2015,9 +2015,9 @@ get_recovery_stage() {
   fi
 }
 
-# Succeeds if phase 4 has allowed the Control Plane to start on this host. Phase 4 does so by creating the directory
-# joined/RECOVERY_ID for the start guard. Hosts that rejoin create that directory too. So this function also looks for
-# the marker file `source`, which only the recovery host has.
+# Succeeds if this is the recovery host, and phase 4 has allowed its Control Plane to start. Two things must exist:
+#   joined/RECOVERY_ID   the directory that the start guard requires. Phase 4 creates it, but so does a rejoining host
+#   source               a marker file that only the recovery host has
 has_allowed_restored_etcd_start() {
   local directory="$1"
   [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
@@ -2046,7 +2046,7 @@ load_new_addresses() {
   for directory in "$@"; do
     if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
     while read -r host former address; do
-      # Skip a saved move if the inventory lacks the former address, because the bundle was then compiled after it.
+      # Apply a saved move only if the inventory still has the old address. Otherwise the bundle is newer than the move.
       if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then set_host_address "${host}" "${address}"; fi
     done <"${directory}/plan-recovery/addresses"
     break
@@ -2073,8 +2073,8 @@ require_valid_new_address() {
   elif ! is_same_ip_version "${address}" "${known%% *}"; then
     die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
   fi
-  # The new address must not belong to another machine. Hosts that shared an address are on the same machine, so they
-  # may move to the same new address.
+  # Reject an address of another machine. Two hosts with the same old address run on one machine, so they may share the
+  # new address too.
   machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
   for other in "${!ADDRESSES_OF[@]}"; do
     other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
@@ -2102,8 +2102,8 @@ set_host_address() {
   if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
 }
 
-# Detects other servers whose IP address has changed, from the API's list of hosts. An unhealthy server is skipped if
-# its new address is already known, because the API may still list the old address.
+# Updates the addresses of the other servers that have moved, using the API's list of hosts. For an unhealthy server,
+# the API may still list the old address, so a move that is already known takes precedence.
 detect_new_server_addresses() {
   local host_states="$1"
   local host state addresses known
@@ -2115,8 +2115,8 @@ detect_new_server_addresses() {
   done <<<"${host_states}"
 }
 
-# Succeeds if all addresses that a host reports are IP addresses, and are new to the scripts. A host with a DNS name
-# never counts as moved, because its name still finds it after its IP address has changed.
+# Succeeds if a host reports only IP addresses, and none of them is in the list `known`. Fails for a host that uses a
+# DNS name, because the name stays valid when the IP address changes.
 are_new_addresses() {
   local addresses="$1" known="$2"
   local address
@@ -2140,8 +2140,8 @@ has_moved() {
   [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
 }
 
-# Succeeds if this host has moved, or --address was given. Its certificates and configuration may then have an old IP
-# address. --address counts even if it matches the inventory, because the inventory may be newer than those files.
+# Succeeds if this host's certificates and configuration may have an old IP address: the host has moved, or --address is
+# given. --address counts even if it matches the inventory, because the inventory may be newer than those files.
 has_own_address_changed() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
 
 # Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host whose IP address differs from the one in the inventory.
@@ -2156,8 +2156,8 @@ list_address_changes() {
 
 # == relocation.sh
 
-# Exits unless this host's new address, if it has one, is not in use by another host. Another host may have moved to
-# that address, or may have joined the cluster with it.
+# Exits unless this host's address is free for it to use. Only a host that has moved is checked. Another host may have
+# taken the new address, by moving there or by joining the cluster with it.
 require_new_address_unused() {
   local owner
   if ! has_moved "${HOST}"; then return 0; fi
@@ -2301,7 +2301,7 @@ probe_server() {
   echo unreachable
 }
 
-# Prints the state of a server that has an open port, in the format of probe_server.
+# Does the work of probe_server for one address with an open port: prints the server's state, such as `serving`.
 probe_server_at_urls() {
   local api_url="$1" client_url="$2" peer_url="$3"
   local has_leader api_state='silent' voters revision
@@ -2320,7 +2320,7 @@ probe_server_at_urls() {
   fi
 }
 
-# Prints a server's name, followed by its state from probe_server.
+# Probes a server, and prints its name and state on one line, such as `host-2 serving`.
 describe_server() {
   local seconds="$1" host="$2"
   printf '%s ' "${host}"
@@ -2331,9 +2331,9 @@ describe_server() {
 
 # == find-old-cluster.jq
 
-# Finds the servers that still run the old cluster. Reads a line from describe_server for each server outside
-# the restored cluster, whose voting members are $voters. Prints `HOST serving` if a server has a leader, and
-# `HOST unknown` if it may have one.
+# Finds the servers that still run the old cluster. Prints `HOST serving` if a server's etcd has a leader,
+# and `HOST unknown` if it may have one. $voters lists the voting members of the restored cluster. The input
+# has one line for each other server, from describe_server.
 jq_find_old_cluster() {
   jq '
     # The rule that decides whether quorum is lost, for phases 1 to 4 and triage.sh.
@@ -2341,6 +2341,7 @@ jq_find_old_cluster() {
     # The input lists every server as {id, state, voters}. `state` is a result of probe_server, or `startable` for a
     # stopped member with intact data. `voters` is the list of voting members that the server reports, or null.
 
+    # Returns how many members of the input list make a majority.
     def quorum_size: length / 2 | floor + 1;
     # Returns the IDs of the servers that are in any of the given states.
     def ids_in(states): map(select(.state | IN(states)).id);
@@ -2351,8 +2352,8 @@ jq_find_old_cluster() {
     # Returns the voting members that are not in the inventory.
     def list_unknown_voters: (reported_voter_lists | add | unique) - map(.id) - ["(unstarted)"];
 
-    # Counts the voting members that can run. Servers may report different member lists, and quorum is lost only
-    # if no list has a majority. So this uses the list that is closest to a majority.
+    # Counts the voting members that can run. If the servers report different member lists, this uses the list
+    # with the best chance of a majority. A majority in any one list means that quorum is not lost.
     def count_voters:
       ids_in("running", "startable") as $can_run
       | reported_voter_lists
@@ -2360,9 +2361,9 @@ jq_find_old_cluster() {
         | .missing = .required - (.available | length))
       | min_by(.missing);
 
-    # Decides whether quorum is lost. `hosts` lists the servers that cause the verdict. The verdict `lost`
-    # requires:
-    # - No server has a leader, or may have one.
+    # Decides whether quorum is lost. Returns the `verdict`, and in `hosts` the servers that it is based on.
+    # The verdict is `lost` only if all of these are true:
+    # - No server reports a leader, and no server'\''s state is `unknown`.
     # - Every voting member is in the inventory.
     # - Too few members can run to elect a leader.
     def assess_quorum:
@@ -2378,10 +2379,11 @@ jq_find_old_cluster() {
     # quorum-rule.jq first. The input is that file'\''s list of servers, with two optional fields: `clusterId`
     # (etcd'\''s cluster ID), and `reportsNoLeader` (the server has said that it has no leader).
 
-    # Lists the servers outside $cluster that have their own leader (`serving`), or may have one (`unknown`). A
-    # server is outside if its cluster ID differs, or if $cluster.members lacks its name. The ID alone is not
-    # enough, because etcd keeps it on --force-new-cluster. A server that answers only on its peer port may have a
-    # leader and just be slow. So it counts as `unknown` if a majority of its voting members is up.
+    # Looks for a second etcd cluster besides $cluster. Returns the outside servers that have a leader
+    # (`serving`) or may have one (`unknown`). A server is outside if it has another cluster ID, or is missing
+    # from $cluster.members. Both tests are needed, because --force-new-cluster keeps the cluster ID.
+    # A server that answers only on its peer port may just be slow to show its leader. So it counts as `unknown`
+    # if a majority of its voting members is up.
     def find_other_cluster($cluster):
       map(select((.clusterId and $cluster.clusterId and .clusterId != $cluster.clusterId)
         or ($cluster.members and (.id | IN($cluster.members[]) | not))))
@@ -2462,9 +2464,10 @@ assess_swarm_membership() {
   esac
 }
 
-# Prints whether this machine is in the recovery host's Swarm: `member NODE_ID`, `foreign` (another Swarm), `none`, or
-# Docker's own state if that is unclear. Compares node IDs, because Swarm and etcd may use different addresses.
-# A list of managers without the recovery host does not prove `foreign`, because Docker may still be reconnecting.
+# Prints this machine's relation to the recovery host's Swarm: `member NODE_ID`, `foreign` (in another Swarm) or `none`.
+# If the relation is unclear, prints Docker's own state.
+# The recovery host is recognized by its node ID, because Swarm and etcd may use different addresses. Its absence from
+# Docker's list of managers is not enough for `foreign`, because Docker may still be reconnecting.
 probe_swarm_membership() {
   local fields node_state node manager known_managers
   DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>/dev/null) || return
@@ -2504,11 +2507,12 @@ has_foreign_swarm_certificate() {
   [[ -n "${own_id}" && -n "${remote_id}" && "${own_id}" != "${remote_id}" ]]
 } 2>/dev/null
 
+# Reads a Swarm node's certificate from standard input, and prints the ID of its Swarm.
 get_swarm_id() { openssl x509 -noout -subject -nameopt multiline | sed -n 's/^ *organizationName *= *//p'; }
 
-# Sets SWARM_TOKEN from --swarm-token-file, or asks for it. A dry run does not read a pipe or a terminal.
-# The operator may paste Docker's whole join command. The address in that command goes into SWARM_MANAGER, because the
-# Swarm may use a different network or port than the script assumes.
+# Sets SWARM_TOKEN from --swarm-token-file, or asks for the token. A dry run never reads a pipe or a terminal.
+# If the operator pastes a whole "docker swarm join" command, also sets SWARM_MANAGER to the address in that command.
+# The Swarm may use a different network or port than the script assumes.
 require_swarm_token() {
   local role="$1"
   local file="${OPTIONS['--swarm-token-file']:-}" how="on ${RECOVERY_HOST}, run: docker swarm join-token ${role}"
@@ -2551,9 +2555,9 @@ is_new_swarm_node() {
 
 # == swarm/new-address.sh
 
-# Succeeds if this host has a new IP address, but its Swarm node still advertises an address that the machine has lost.
-# A Swarm node keeps its first address, even after --force-new-cluster. Fails if the machine still has the advertised
-# address, for example because the Swarm runs on a separate network.
+# Succeeds if this host has a new IP address, but its Swarm node still advertises the old one. A Swarm node keeps its
+# first address, even after --force-new-cluster. An advertised address is not stale while the machine still has it, as
+# when the Swarm runs on a separate network.
 has_stale_swarm_address() {
   local address docker_root
   has_own_address_changed || return 1
@@ -2623,8 +2627,8 @@ jq_swarm_settings() {
 # script in a host's own folder has that host's values compiled in.) These functions only pick hosts from the inventory.
 # The preflight checks then verify the choice.
 
-# Sets RECOVERY_HOST from the option --recovery-host. Without that option, uses the inventory's recovery host if there
-# is only one, and otherwise the argument.
+# Sets RECOVERY_HOST to the first of these that exists: the option --recovery-host, the only recovery host that the
+# inventory allows, or this function's argument.
 select_recovery_host() {
   local host="${1:-}"
   if ((${#RECOVERY_HOSTS[@]} == 1)); then host="${RECOVERY_HOSTS[0]}"; fi
@@ -2788,9 +2792,9 @@ list_recorded_promotion_holds() {
   { list_promotion_hold_files && jq -r '.holds | keys[]' <<<"${records}"; } | sort -u | sort -V
 }
 
-# Prints the nodes that are still held, according to etcd. This host's files in plan-recovery/holds/ are normally
-# ignored, because another host may have ended a hold. The exception is a rollback that has stopped instances. The files
-# then list the nodes to hold again when those instances start.
+# Prints the nodes that are still held. Normally only etcd counts, because this host's files in plan-recovery/holds/ are
+# outdated once another host ends a hold. But if a rollback has stopped instances, the nodes in those files are printed
+# too. They must be held again when the instances start.
 list_active_promotion_holds() {
   local records="$1"
   if has_any_file plan-recovery/stopped/*; then
@@ -2854,12 +2858,12 @@ restart_running_instance() {
   for id in ${containers}; do run docker_once stop "${id}" || true; done # the container may have just exited
 }
 
-# Copies a patroni.yaml from standard input to standard output. Unlike on systemd, pg_hba needs no edit when a host's IP
-# address changes. On Swarm, instances connect over their database's own network, whose addresses stay the same.
+# Passes a patroni.yaml through unchanged. Only systemd needs a pg_hba edit when a host's IP address changes. On Swarm,
+# instances connect over their database's own network, whose addresses stay the same.
 allow_new_addresses_in_pg_hba() { cat; }
 
 # Does nothing on Swarm, where a Postgres certificate stays valid when the host's IP address changes. The certificate
-# has only the instance's name on the database's network.
+# contains no IP address, only the instance's name on the database's network.
 renew_instance_certificate() { :; }
 
 # == swarm/placement.sh
@@ -2923,8 +2927,8 @@ block_start_until_recovered() {
   local -A unlimited=(['restart-condition']=any ['restart-max-attempts']=0 ['update-failure-action']=pause)
   settings=$(docker_retry service inspect "${service}" | jq_settings_before_guard -r)
   IFS=';' read -r saved_delay delay mode limits active_guard <<<"${settings}"
-  # Never add the same guard twice. The service has a pending task until the lost server returns. A second update would
-  # make that task outdated, and Swarm would keep it but never start it.
+  # Leave the service alone if it already has this guard. Its Swarm task is waiting for the lost server to return.
+  # Another update would make that task outdated, and Swarm would then keep the task but never start it.
   if [[ "${active_guard}" == "${guard}" ]]; then return 0; fi
   if [[ -z "${saved_delay}" ]]; then
     changes=(--label-add "plan.recovery.env=${delay}s")
@@ -2952,14 +2956,14 @@ jq_readdress_environment() {
 
 # == swarm/settings-before-guard.jq
 
-# Reads "docker service inspect". Prints the settings that a start guard overrides, so that they can be
-# restored later. The five fields are separated by semicolons:
-# - the original restart delay, if it was saved in a label when an earlier start guard was added
+# Prints the settings of a Swarm service that a start guard overrides, so that they can be restored later.
+# Reads "docker service inspect". The output has five fields, separated by semicolons:
+# - the original restart delay, if an earlier start guard has saved it in a label
 # - the current restart delay
 # - the etcd mode
-# - OPTION=VALUE for each limit on retries. A start guard lifts these limits, because Swarm must retry the
-#   failing task until the host has been recovered
-# - the directory that an existing start guard mounts, unless the service is scaled down
+# - OPTION=VALUE for each setting that limits retries. A start guard lifts these limits, because Swarm must
+#   keep restarting the service until the host has been recovered
+# - the directory that an existing start guard mounts. It is empty if the service is scaled down
 jq_settings_before_guard() {
   jq '
     .[0].Spec | [
@@ -3110,8 +3114,8 @@ join_swarm() {
     --data-binary "@${SCRATCH}/swarm-join" http://docker/swarm/join
   error=$(<"${SCRATCH}/output")
   if [[ -z "${error}" ]]; then return; fi
-  # Docker reports a timeout after 20 s, but keeps trying, so the join may still succeed. If the manager has refused the
-  # join, the state is "none" and the wait ends at once.
+  # Wait despite the error: Docker reports a timeout after 20 s, but keeps trying to join. If the manager has refused
+  # the join instead, the probe prints "none", which ends the wait at once.
   poll_until "${DEADLINE_SWARM}" 'Docker to join the Swarm' 'member .*|none|error' probe_swarm_membership || true
   if [[ "${LAST_STATE}" != member* ]]; then
     die_timed_out "could not join the Swarm at ${SWARM_MANAGER}: ${error}" \
@@ -3119,8 +3123,8 @@ join_swarm() {
   fi
 }
 
-# Prints the JSON body of Docker's request to join a Swarm. Unless the saved Swarm settings have a listen port, this
-# machine listens on the same port as the manager.
+# Prints the JSON body for the Docker API request that joins a Swarm. This machine's listen port comes from its saved
+# Swarm settings, and defaults to the manager's port.
 build_join_request() {
   local address='' listen_address port data_path_address
   # If `address` stays empty, Docker advertises the local address from which it reaches the manager.
@@ -3134,8 +3138,8 @@ build_join_request() {
       RemoteAddrs: [$remote], JoinToken: .}' <<<"${SWARM_TOKEN}"
 }
 
-# If this machine's address has changed, demotes it to a worker before it leaves the Swarm. It may be a manager of the
-# recovered Swarm, and a manager that simply leaves still counts towards the quorum.
+# Demotes this machine to a worker if its address has changed and it is a manager of the recovered Swarm. This must
+# happen before the machine leaves the Swarm, because a manager that simply leaves still counts towards the quorum.
 demote_own_swarm_manager() {
   local node state
   has_own_address_changed || return 0
@@ -3169,8 +3173,9 @@ pin_service_here() {
   pin_service "${SERVICE}" "${node}"
 }
 
-# Prints the state of the recovery host's Swarm node, to tell whether this machine is in the recovered Swarm. Seeing a
-# leader is no proof, because the old managers may have elected their own. Their Swarm shows the recovery host as down.
+# Prints the recovery host's node state, as this machine's Swarm sees it. `ready` means that this machine is in the
+# recovered Swarm. A leader alone would not prove that, because the old managers may have elected their own. In their
+# Swarm, the recovery host is down.
 probe_recovery_swarm_node() {
   local node
   node=$(get_registered_swarm_node_id "${RECOVERY_HOST}") || return
@@ -3321,8 +3326,8 @@ update_patroni_addresses() {
 }
 
 # == swarm/database-services.sh
-# Recreates the databases' networks and services in a new Swarm. The Control Plane stores their complete specs, but
-# deploys them only in a database update. An update needs a running primary, so these scripts must deploy them first.
+# Recreates the databases' networks and services in a new Swarm, from the specs that the Control Plane has stored. The
+# Control Plane cannot do this itself: it deploys them only in a database update, which needs a running primary.
 
 # Recreates the missing networks and services of every database, for the hosts that are in this Swarm. A failure only
 # causes a warning, so that one database cannot delay the others or the recovery. Verification reports that database
@@ -3490,9 +3495,9 @@ set_instances_aside() {
 
 # == swarm/old-instances.sh
 
-# Waits for the container of a dropped instance to stop. Removing this host deleted every instance service that the
-# Control Plane knew of here. A container that keeps running therefore has a Swarm service unknown to the Control Plane,
-# and the operator must remove that service.
+# Waits for the container of a dropped instance to stop, or exits. When this host was removed, the Control Plane deleted
+# all Swarm services that it knew for this host's instances. So a container that keeps running belongs to a service that
+# the Control Plane does not know. The operator must remove that service.
 ensure_old_instance_stopped() {
   local instance="$1"
   if ! poll_until "${DEADLINE_STOP}" "instance ${instance} to stop" stopped probe_instance_container "${instance}"; then
@@ -3547,7 +3552,7 @@ run_bundle_script() {
   if [[ -n "${given}" ]]; then mapfile -t options <<<"${given}"; fi
   EXIT_HOOKS+=(stop_child_scripts)
   run_child_script "${name%.sh}" "${script}" "${arguments[@]}" "${options[@]}" || status=$?
-  # Status 3 means that a dry run has passed. With any other failure, the child has already printed its own error.
+  # Status 3 is a success: the dry run has passed. On a failure, exit silently, as the child has printed its own error.
   if ((status != 0 && status != 3)); then exit "$((status == 1 ? 70 : status))"; fi
 }
 
@@ -3650,9 +3655,9 @@ has_generated_config() {
 # effects that a dry run finds. With --apply, the script works them out again, and stops if one is new.
 
 # Declares one effect of this script, such as the removal of a host. A dry run adds the effect to the confirmation
-# prompt of recover.sh. With --apply, exits if the confirmed prompt lacked this effect. The arguments are:
+# prompt of recover.sh. With --apply, exits if the operator was asked but was not shown this effect. The arguments are:
 # - subject: what is affected (a host, a database or DATABASE:NODE)
-# - effect: KIND or KIND:VALUE:VALUE. Descriptions are not compared, so include every value that the description shows
+# - effect: KIND or KIND:VALUE:VALUE. Include every value from the description: only subject and effect are compared
 # - description: the text that the operator sees
 announce_planned_effect() {
   local subject="$1" effect="$2" description="$3"
@@ -3684,8 +3689,8 @@ announce_planned_effects() {
   done <<<"${effects}"
 }
 
-# Succeeds if the operator has confirmed this script's own effects in recover.sh. Fails in phases 2 to 4, which are
-# confirmed together with phase 1. Also fails in a child script, which is confirmed with its parent.
+# Succeeds if recover.sh has shown a confirmation prompt for this very script, and the operator has agreed. Phases 2 to
+# 4 have no prompt of their own, because phase 1's prompt covers them. Likewise, a parent's prompt covers its child.
 has_operator_confirmed_script() {
   can_prompt_operator && ! is_step_of_another_script && has_match -xF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
 }
@@ -3733,7 +3738,7 @@ record_events() {
     printf '%s\n' "${events}" >>"${EVENT_QUEUE}" || true
     return 0
   fi
-  # A colon after the script's name marks the line as an event, unlike an ordinary message that contains JSON.
+  # Put a colon after the script's name. That tells events apart from ordinary log messages that contain JSON.
   while IFS= read -r event; do LOG_NAME="${LOG_NAME}:" log "${event}"; done <<<"${events}" || true
   flush_to_disk "${LOG_FILE}" || true
   # Errors are not sent to syslog, because they may quote database rows, and syslog has more readers than our log.
@@ -3761,7 +3766,7 @@ report_data_loss() {
 # prints a value returns an error, and a yes/no function aborts the script. Yes/no functions check the status of every
 # command themselves, because bash disables `set -e` inside a condition.
 
-# Exits after a failed command, as `set -e` would. A subshell only exits, and its parent shell reports the failure.
+# Ends the script after a failed command, as `set -e` would. A subshell exits silently: the main shell prints the error.
 abort() {
   local status="$?"
   if ((status == 0)); then status=1; fi
@@ -3817,9 +3822,9 @@ has_exit_status() {
   ((actual == expected)) || return "${actual}"
 }
 
-# Succeeds if a program has worked, even if its answer was negative, such as "not found". Fails on a malfunction. The
-# first argument is a regular expression for the negative answers. It is matched against "STATUS OUTPUT" in lower case.
-# A system error, such as a full disk, is always a malfunction, even if the program also reports invalid input.
+# Tells a program's answer (even "not found") from a malfunction, and succeeds for an answer. The regex `no` matches the
+# failures that are answers. It is tested on the exit status, a space and the lower-case output. A system error, such as
+# a full disk, is always a malfunction, even if `no` matches too.
 has_valid_answer() {
   local no="$1" status="$2" output="$3"
   if ((status == 0)); then return 0; fi
@@ -3843,8 +3848,8 @@ is_permission_or_io_error() {
   [[ "${output,,}" =~ ${pattern} ]]
 }
 
-# Exits with the error message of a program that failed unexpectedly. Returns the status instead if the program was
-# killed, timed out or printed nothing. The partial output of such a program is not shown, because it may have secrets.
+# Reports a program's unexpected failure, and exits. If the program was killed, timed out or printed nothing, this only
+# returns the program's status. Partial output is never shown, because it may contain secrets.
 report_program_failure() {
   local command="$1" status="$2" output="$3"
   if ((status > 128 || status == 124)) || [[ -z "${output}" ]]; then return "${status}"; fi
@@ -3855,8 +3860,8 @@ report_program_failure() {
   die 1 "${command} failed: ${output:0:500} (status ${status})" 'correct the cause, then run this script again'
 }
 
-# Reports a program's failure as an error, unless the failure only means "no". The first argument is a regular
-# expression that matches "STATUS OUTPUT" for such a negative answer (see has_valid_answer).
+# Exits with an error if a program has malfunctioned. A failure that is just an answer, such as "not found", is ignored.
+# The regex `no` matches such failures: see has_valid_answer.
 report_if_malfunction() {
   local no="$1" command="$2" status="$3" output="$4"
   has_valid_answer "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
@@ -3872,7 +3877,7 @@ is_successful() {
   ((status == 0))
 }
 
-# Runs a command and prints its output. Ignores a failure if "STATUS OUTPUT" matches the regex in the first argument.
+# Runs a command and prints its output. Tolerates the failures that match the regex `no`, such as "1 .*not found".
 get_output_allowing_failure() {
   local no="$1" command=("${@:2}")
   local output status=0
@@ -3890,7 +3895,7 @@ take_lock() {
 }
 
 # == file-checks.sh
-# Checks files with programs such as openssl. If the program itself malfunctions, the file is not reported as bad.
+# Checks files with programs such as openssl, and tells a bad file apart from a malfunction of the program.
 
 is_certificate() {
   local file="$1"
@@ -3898,7 +3903,7 @@ is_certificate() {
   is_successful '^1 .*(unable to load|could not (read|find)) certificate' openssl x509 -noout -in "${file}"
 }
 
-# Succeeds if a directory is a mount point. For "no", mountpoint exits with 32, or with 1 before util-linux 2.37.
+# Succeeds if a directory is a mount point. If it is not, `mountpoint` exits with 32 (1 before util-linux 2.37).
 is_mount_point() {
   local directory="$1"
   is_successful '^(1|32) .*(is not a mountpoint|no such file or directory)' mountpoint -- "${directory}"
@@ -3928,9 +3933,9 @@ flush_tree_to_disk() {
 # == heartbeat.sh
 # Prints "Still working" whenever a script has printed nothing for a while, so that it does not appear to hang.
 
-# Starts the background process that prints "Still working", unless a parent script has already done so. The process is
-# started from a subshell, because a direct child, even a disowned one, could make `wait` hang. When bash misses the
-# exit of a job, it keeps waiting as long as any child is left.
+# Starts the background process that prints "Still working", unless a parent script has already done so.
+# A subshell starts it, so that it is not a child of this script. A child, even a disowned one, could make `wait` hang:
+# if bash misses the exit of a job, `wait` blocks until all children have exited.
 start_heartbeat() {
   if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then return 0; fi
   mkfifo -- "${SCRATCH}/heartbeat"
@@ -3943,8 +3948,8 @@ start_heartbeat() {
   export PLAN_HEARTBEAT_FD
 }
 
-# Kills the process that prints "Still working", and waits for it to exit. The exit is detected by /proc/PID/cwd, which
-# disappears at once. The PID itself may remain for seconds, until init reaps the process.
+# Kills the process that prints "Still working", and waits for it to exit. Watches /proc/PID/cwd, which disappears as
+# soon as the process exits. /proc/PID itself can remain for seconds, until init reaps the process.
 stop_heartbeat() {
   local deadline=$((SECONDS + 3))
   if [[ -z "${HEARTBEAT_PID:-}" ]]; then return 0; fi
@@ -4138,8 +4143,8 @@ probe_port() {
   echo "${best}"
 }
 
-# Prints `open`, `refused` or `silent` (no answer) for a port. Fails if the error is on this machine. Printing `silent`
-# would be unsafe then, because a server that has quorum would appear to be down.
+# Connects to a port, and prints `open`, `refused` or `silent` (no answer). If a fault on this machine prevents the
+# attempt, fails instead of printing `silent`. Otherwise a server that has quorum could appear to be down.
 probe_ip_address() {
   local ip_address="$1" port="$2" seconds="$3"
   local error status=0
@@ -4157,8 +4162,8 @@ probe_ip_address() {
   fi
 }
 
-# Succeeds if a connection error means that the address is unreachable. The error "Cannot assign" counts only for IPv6,
-# where it usually means that IPv6 is disabled here. For IPv4, it means that this machine has run out of ports.
+# Succeeds if a connection error means that the address is unreachable. "Cannot assign requested address" counts only
+# for IPv6, where it usually means that IPv6 is disabled here. For IPv4, it means that this machine has no free ports.
 is_unreachable_error() {
   local address="$1" error="${2,,}"
   local network='unreachable|no route|is down|timed out|reset|protocol|not supported|invalid argument'
@@ -4199,9 +4204,9 @@ http_request() {
     --max-time "$((seconds * factor))" "${resolved[@]}" "${@:2}"
 }
 
-# Succeeds if the last curl command failed because of the server, the network or a certificate. Other failures, such as
-# a full disk, say nothing about the server. A local certificate that curl cannot read also counts. That is common on a
-# new machine or after a power cut, and must not stop the scripts that join the machine to the cluster.
+# Succeeds if the last curl command failed because of the server, the network or a certificate. That includes a local
+# certificate that curl cannot read, which is common on a new machine or after a power cut, and must not stop the
+# machine from joining the cluster. Fails for other local errors, such as a full disk: they say nothing about a server.
 is_http_or_network_error() {
   local status="$?"
   case "${status}" in
@@ -4367,10 +4372,10 @@ report_error() {
 }
 
 # == processes.sh
-# Ends the background jobs when a script exits. Their subshells are ended too, because a job does not forward signals.
+# Ends a script's background jobs when it exits. Also ends their child processes, because jobs do not forward signals.
 
-# Terminates all background jobs. All their processes are suspended first. Otherwise one of them could start a new
-# process, or report the termination of another as a failure.
+# Terminates all background jobs and their child processes. Every process is suspended first. A running process could
+# otherwise start a new child, or report an error when its child is terminated.
 stop_background_jobs() {
   local running pid frozen
   local -a pids
@@ -4465,7 +4470,7 @@ add_sudo() {
 
 # == swarm/sudo.sh
 
-# Prints a pattern for the commands that manage services, which need root.
+# Prints a regex for the commands that manage services. Advice to the operator shows such commands with sudo.
 get_service_command_pattern() {
   printf '%s\n' 'systemctl |docker (config|exec|info|kill|load|login|logs|network|node|pull|rmi|secret|service|stack|swarm|tag)\b'
 }
@@ -4479,7 +4484,7 @@ get_service_command_pattern() {
 # Rule: once sudo has lost the operator's terminal, a script stops printing, and cancels any prompt. The log still gets
 # every line.
 
-# Exports the PID of sudo in PLAN_TERMINAL_RELAY. sudo is taken to be the nearest ancestor process on another terminal.
+# Exports sudo's PID as PLAN_TERMINAL_RELAY. Assumes that sudo is the nearest ancestor process with another terminal.
 find_sudo_process() {
   local pid="$$" own_terminal='' parent terminal
   if [[ -n "${PLAN_TERMINAL_RELAY:-}" || ! -t 3 ]]; then return 0; fi
@@ -4581,7 +4586,7 @@ wait_for() {
   poll_until "${limit}" "${subject}" "${@:4}" || die_suggesting_longer_wait "${limit}" "${subject}" "${way_out}"
 }
 
-# Exits with a timeout error. Suggests a longer wait with --wait-factor first, and the argument `way_out` second.
+# Exits with a timeout error that suggests --wait-factor. `way_out` says what to do if the longer wait times out too.
 die_suggesting_longer_wait() {
   local limit=$(($1 * ${WAIT_FACTOR:-1})) subject="$2" way_out="$3"
   die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" \
@@ -4626,8 +4631,8 @@ use_bundled_tools() {
   info "This copy of the bundle has no tools/${architecture}: using this host's tools"
 }
 
-# Verifies the checksums of the bundled tools. Hashing takes about a second, which would prolong the outage in phases 2
-# to 4. So a script skips the hashing if its parent, such as recover.sh, has done it and no file has changed since.
+# Verifies the checksums of the bundled tools. Skips the check if a parent script, such as recover.sh, has made it and
+# no tool has changed since. Hashing takes about a second, which would prolong the outage in each of phases 2 to 4.
 require_bundled_tool_checksums() {
   local folder="$1" architecture="$2" expected="$3"
   local files found
@@ -4708,11 +4713,11 @@ require_base_tools() {
   fi
 }
 
-# Runs a command, and fails if the program rejects one of its options.
+# Tests whether a program supports the given options, by running it with them. Fails if it reports a usage error.
 has_support_for_options() { is_successful '^[12] .*(unrecognized|unknown|invalid option|bad arg|usage)' "$@"; }
 
-# Exits if any of the programs below is BusyBox's version, which lacks options that the scripts use. This check runs
-# first, because BusyBox's errors would otherwise look like a lock conflict or a damaged file.
+# Exits if a standard program, such as flock or gzip, is BusyBox's version, which lacks options that the scripts use.
+# This check runs first, because BusyBox's errors would otherwise look like a lock conflict or a damaged file.
 require_no_busybox() {
   local busybox name path
   local -a applets=()
@@ -4758,16 +4763,16 @@ step() {
   shift
   print_review_section_title # the previous step may have run a script that printed another title
   record_event step title="${title}"
-  # Hide a leading step number such as 2.3, which could be confused with a script's number on screen. The log keeps the
-  # number, because `plan explain` and `plan record` need it.
+  # Hide a leading step number such as 2.3, because the operator could mistake it for the number in a script's name. The
+  # log keeps the step number, because `plan explain` and `plan record` need it.
   if [[ "${title}" =~ ^([1-8]\.[1-4][a-f]?,?\ )+ ]]; then title="${title#"${BASH_REMATCH[0]}"}"; fi
   if is_dry_run; then
     print_dry_run_detail "  ${title}"
     for line in "${plan[@]}"; do print_dry_run_detail "    ${line}"; done
     if ((${#plan[@]} == 0)); then show_planned_changes "$*"; fi
   else
-    # Under recover.sh, cut the title off at the word "If". The rest describes an action that may not be needed, and
-    # the step prints its own message if it takes that action.
+    # A title may end in a sentence such as "If a promotion is unfinished, ...". Under recover.sh, hide that sentence.
+    # Its action may not be needed, and the step prints its own message if it is.
     if is_run_by_recover_sh; then line="${title%%If *}"; else line="${title}"; fi
     if [[ -n "${line}" ]]; then print_line "${line%. }"; fi
     for line in "${plan[@]}"; do info "  ${line}"; done
