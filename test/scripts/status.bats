@@ -81,7 +81,7 @@ open_five_servers() {
   answer replace return host-2 host-3 no yes
   assert_ended 1
   answer '' '' host-2 host-3 '' no
-  assert_output --regexp 'Enter: host-2=replace.*\[replace\].*To confirm, type host-2.*kept running\? \[not sure\]'
+  assert_output --regexp 'earlier in this recovery: host-2=replace.*\[replace\].*To confirm, type host-2.*kept running\? \[not sure\]'
   assert_line --partial 'Quorum lost: no other server has a leader, and this recovery has stopped host-1'
   recovered host-1 'Log in to host-3' "${fenced[@]}" --no-partition
   recovered host-3 'Log in to host-1'
