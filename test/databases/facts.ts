@@ -183,6 +183,7 @@ const verdict = describeObject({
   notes: [text, 'The repair notes that it covers.'],
   findings: [names, 'What is left to do.'],
   choices: [names, 'The IDs of the choices that it has left open.'],
+  tables: [names, 'The tables to compare again.'],
   undecided: [
     names,
     'Each table whose differences need a decision, with the number of its rows that differ.',

@@ -168,6 +168,8 @@ start_old_cluster() {
   recover host-1 --yes --promote app
   assert_line --partial 'app:n1 stays read-only, because the old cluster is running on host-2, host-3'
   refute_output --partial Promoting
+  run grep 'promote.*"split-brain"' "$(data_path host-1 plan-recovery/log)"
+  assert_output --partial '"hosts":"host-2 host-3"'
   lose_hosts host-2 host-3
   recover host-1 --yes
   assert_line --partial 'app:n1 stays read-only until app-n1-host2 on host-2 is back'

@@ -21,7 +21,7 @@ assess_quorum_from_probes() {
   IFS=';' read -r QUORUM_VERDICT QUORUM_HOSTS TALLY <<<"${result}"
 }
 
-# Exits unless quorum is lost. That means that no server has a leader, and too few voting members can run to elect one.
+# Exits unless quorum is lost: no server has a leader, and too few voting members can run to elect one.
 # An unreachable server counts as down here, so phase 1 must also have the operator confirm that it is off.
 # The argument is `local` if the recovery restores this host's own etcd data.
 require_quorum_lost() {
@@ -36,7 +36,7 @@ require_quorum_lost() {
     if [[ "${service_state}" != 'stopped' ]]; then
       stop_command=$(get_stop_command)
       die 75 "${SERVICE} is running here, but does not answer on the ports in the inventory" \
-        "if it has just started, wait a minute; otherwise correct the ports. If the ports are right and it cannot start: ${stop_command}, then run this script again"
+        "if it has just started, wait a minute; otherwise correct the ports. Only if the ports are right and it cannot start: ${stop_command}, then run this script again"
     fi
     # A stopped member with intact data counts as able to run, because starting it may be enough to restore quorum.
     if [[ "${source}" == 'local' && -d etcd/member/wal ]]; then STATE_OF["${HOST}"]='startable'; fi
@@ -65,7 +65,7 @@ require_no_client_host_api_up() {
   serving=$(query_each_in_parallel "${CLIENTS[*]}" print_host_if_serving | paste -sd ' ')
   if [[ -n "${serving}" ]]; then
     die 78 "the API is up on ${serving}, so some cluster has quorum. Its servers are not those in this bundle's inventory" \
-      "use a current bundle. If the Control Plane on ${serving} belongs to a different cluster, stop it instead, and run this script again"
+      "use a current bundle. Stop the Control Plane on ${serving} only if it belongs to a different cluster, and then run this script again"
   fi
 }
 

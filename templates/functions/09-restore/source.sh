@@ -1,6 +1,6 @@
-# Exits unless this host has the tools, credentials and certificates that a recovery needs. Its etcd data must also be
-# movable, the loopback ports must be free, and its service must match the inventory. A host in a healthy cluster passes
-# these checks too. The argument `directory` has the credentials: it is the data directory, or an extracted backup.
+# Exits unless this host has etcd's tools, valid credentials and certificates, movable etcd data, free loopback ports,
+# and a service that matches the inventory. A host in a healthy cluster passes these checks too.
+# The argument `directory` has the credentials: it is the data directory, or an extracted backup.
 require_recoverable_host() {
   local directory="${1:-${DATA_DIR}}"
   require_enough_virtual_memory
@@ -24,8 +24,8 @@ require_installed_version_fits_backup() {
   require_version_fits_backup 'this machine' "${version}"
 }
 
-# Exits unless there is etcd data or a backup to restore. If the inventory names a backup with a checksum, the file must
-# match it. Once phase 2 has restored data, this also exits if --from asks for different data.
+# Exits unless there is etcd data or a backup to restore, the inventory's backup matches any checksum given for it, and
+# --from agrees with any data that phase 2 has already restored.
 # The arguments come from the inventory. Sets BACKUP_FILE and CREDENTIALS_DIR, and sets SOURCE to what is restored:
 #   local      this host's etcd/, or BACKUP_FILE if there is one and it is newer
 #   backup     BACKUP_FILE
@@ -151,8 +151,8 @@ die_of_backup_ca_mismatch() {
     "use a backup of this cluster. The exception is a new machine on which an empty cluster was initialized. In that case, stop that cluster (${stop_command}), and set it aside, as root: mkdir ${DATA_DIR@Q}/initialized && mv ${DATA_DIR@Q}/{etcd,certificates,generated.config.json,initialized}"
 }
 
-# Exits unless the data to restore is intact, and at least as new as that of every server that answers.
-# The data must also fit on the disk, and the installed Control Plane must be the release that wrote it.
+# Exits unless the data to restore is intact, fits on the disk, suits the installed Control Plane release, and is at
+# least as new as that of every server that answers.
 # Without --from, the data must also be at least as new as every local backup.
 # Sets LOCAL_BACKUPS. If this host's etcd is not running, also sets FILE_REVISION, the revision of etcd's database file.
 require_usable_restore_source() {

@@ -90,5 +90,6 @@ input as $node | (reduce inputs as $round ({}; . * $round)) as $answers
   outcome("promote";    true; []))
 | .may_settle = (.outcome == "starting" or (.outcome == "unanswered" and ($chosen | is_expected))
   or ((.outcome | IN("diverged", "promote")) and .outdated != [] and $is_uncompared)
+  or (.outcome == "two-clusters" and .old_cluster.serving == "")
   or (.outcome == "replaying"
     and all($replaying[]; .state.replay_wait | . != "RecoveryApplyDelay" and . != "RecoveryPause")))

@@ -63,7 +63,7 @@ END
 }
 
 # Clears a hold's list of fenced hosts, so that the promotion waits for the instances on those hosts after all. Call
-# this if the old cluster turns out to be running, because those instances may then have newer commits.
+# this if the old cluster is or may be running, because those instances may then have newer commits.
 make_hold_wait_for_fenced_hosts() {
   local scope="$1" decision="$2"
   local record

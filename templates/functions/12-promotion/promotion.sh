@@ -2,7 +2,7 @@
 #
 # Problem: the restored etcd cannot tell which instance of a held node has the newest commits.
 # Rule: the scripts query the instances, and promote one that has every other instance's latest commits. If an instance
-# cannot be queried, the node stays held. The operator can choose to go on without that instance. The scripts also go on
+# cannot be compared, the node stays held. The operator can choose to go on without that instance. The scripts also go on
 # if its host is fenced and a surviving instance had caught up.
 # Reason: Patroni rewinds every other instance to follow the new primary, which discards any commits that only those
 # instances have. So an instance that is left out is quarantined before the promotion.
@@ -51,8 +51,8 @@ promote_held_nodes_when_ready() {
         promote) promote_chosen_instance "${scope}" "${decision}" ;;
         lost) ;;
         two-clusters)
-          old_cluster=$(jq -r .old_cluster <<<"${decision}")
-          record_event split-brain hosts="${old_cluster}"
+          old_cluster=$(jq -r .old_cluster.serving <<<"${decision}")
+          if [[ -n "${old_cluster}" ]]; then record_event split-brain hosts="${old_cluster}"; fi
           # Rarely: the old cluster is running
           make_hold_wait_for_fenced_hosts "${scope}" "${decision}"
           HELD_NODES+=("${scope}")

@@ -108,9 +108,9 @@ move_diverged_pgdata_aside() {
   target="${directory}/pgdata.set-aside-$(date +%s)"
   place="its data is in ${target} on ${HOST}"
   if [[ "${verdict}" == 'replicated' ]]; then
-    # Save no warning about lost rows, because all the extra commits came from other Spock nodes, which still have them.
+    # Save no warning about lost rows, because all the extra commits came from other Spock nodes.
     # record_skipped_commits checks whether the new primary has received those commits too.
-    info "${instance} had applied recent commits of other nodes before its primary did. Those nodes still have them, and ${place}"
+    info "${instance} had applied recent commits of other nodes before its primary did: ${place}"
   elif [[ "${verdict}" == 'own' ]]; then
     warn_and_record_missing_rows "${database}" "${instance}" "${instance} had commits that its primary lacks: ${place}"
   else

@@ -292,7 +292,7 @@ def comparison_rules($primaries; $reasons): [.verdict.findings[]?] as $findings 
   [rule("comparison-failed"; "unknown"; .comparison.mode == "apply" and (are_rows_compared | not);
     "its rows could not be compared"; "see the error above")],
   [$findings[] as $text | rule("rows-differ"; "repair"; true; $text; empty)
-    + {about: [.verdict | .choices[]?, .undecided[]?]}],
+    + {about: [.verdict | .choices[]?, .undecided[]?, .tables[]?]}],
   [rule("comparison-previewed"; "unknown"; .comparison.mode == "preview" and $reasons != [];
     "a dry run does not save the result of comparing its rows"; "see the comparison above")],
   [$reasons[] as $text | rule("not-compared"; "unknown"; are_rows_compared | not; $text; "run bash recover.sh")]

@@ -28,7 +28,7 @@ $spec.database_name, ($etcd.baselines[$id] // "" | rtrimstr("\n")),
   postponed_hosts: [$removal.hosts | to_entries[] | select(.value.is_postponed).key],
   is_being_rebuilt: ($removal.closed[0] != null),
   notes: ($notes / "\n"), remote_notes: ($etcd.repairs | own), losses: [$etcd.losses | own[]],
-  verdict: ($etcd.verdicts[$id] | {run, checked, notes, findings, remarks, is_unfinished,
+  verdict: ($etcd.verdicts[$id] | {run, checked, notes, findings, remarks, is_unfinished, tables,
     choices: [.plan_id, .questions[]?.choices[]?.id | values], undecided: [.questions[]? | "\(.table) \(.rows)"]}),
   accepted_findings: [$etcd.accepted[$id] | select(.recovery == $etcd.recovery).findings[]],
   accepted_differences: (($etcd.schemas[$id] // "") / "\n"), earlier_differences: $earlier.schema_differences}

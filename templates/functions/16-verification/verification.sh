@@ -175,7 +175,7 @@ compare_rows_where_needed() {
     run_repair_script "${database}" "${arguments[@]}" || status=$?
     if ((status == 64)); then exit "${status}"; fi
     outcome=$(get_comparison_result "${database}" | jq -c --arg mode "${mode}" --argjson status "${status}" \
-      '{verdict: {run, notes, findings, remarks, is_unfinished,
+      '{verdict: {run, notes, findings, remarks, is_unfinished, tables,
         choices: [.plan_id, .questions[]?.choices[]?.id | values],
         undecided: [.questions[]? | "\(.table) \(.rows)"]}, comparison: {$mode, $status}}')
     report=$(jq --arg id "${database}" 'select(.id == $id or .id == null) | ., (select(.id) | {earlier_run: .verdict.run})' \

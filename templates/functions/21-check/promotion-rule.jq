@@ -24,8 +24,8 @@ def restore_source:
 
 # Returns the revision at which this host's etcd lost its leader, provided that this etcd never went down.
 # Otherwise returns null, because it may have missed changes. The answer "no leader" proves that etcd stayed
-# up, because a member that restarts without quorum does not answer at all. Once phase 1 has stopped etcd,
-# the revision from the earlier attempt is returned, unless the data has since reached a higher revision.
+# up, because a member that restarts without quorum does not answer on its client port. Once phase 1 has
+# stopped etcd, the revision from the earlier attempt is returned, unless the data has since advanced.
 def leaderless_revision:
   .earlier.promotion.currentRevision as $earlier
   | if .source == "local" and (own | .reportsNoLeader and (has_flag("moved") | not)) then own.revision

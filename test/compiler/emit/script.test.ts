@@ -141,7 +141,7 @@ test('a script has a heading for each subject and file that it reaches, and for 
   expect(text.match(/^# Messages, /gmu)).toHaveLength(1);
   expect(text).toMatch(/^# ==== 1\. Base =+\n# Messages, .*\n(?:#.*\n)*# Sets: .*LAST_STATE/mu);
   expect(text).toMatch(/^# ==== 12\. Promotion =+\n(?:#.*\n)*# State in plan-recovery.*holds/mu);
-  expect(text).toMatch(/^# == new-addresses\.sh\n# A host may have "moved"/mu);
+  expect(text).toMatch(/^# == new-addresses\.sh\n# A host has "moved"/mu);
   expect(text).not.toMatch(/^# ==== \d+\. Backup/mu);
 });
 
