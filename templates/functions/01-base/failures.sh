@@ -1,6 +1,6 @@
 # Error handling. A failed query must never be mistaken for the answer "no". After such a failure, a function that
-# prints a value returns an error, and a yes/no function aborts the script. Yes/no functions check the status of every
-# command themselves, because bash disables `set -e` inside a condition.
+# prints a value returns an error, and a yes/no function aborts the script. Any function that is called from a
+# condition must check the status of every command itself, because bash disables `set -e` there.
 
 # Ends the script after a failed command, as `set -e` would. A subshell exits silently: the main shell prints the error.
 abort() {
@@ -69,7 +69,7 @@ has_exit_status() {
 
 # Tells a program's answer (even "not found") from a malfunction, and succeeds for an answer. The regex `no` matches the
 # failures that are answers. It is tested on the exit status, a space and the lower-case output. A system error, such as
-# a full disk, is always a malfunction, even if `no` matches too.
+# a full disk, is always a malfunction, even if `no` matches too: programs then often blame their input as well.
 has_valid_answer() {
   local no="$1" status="$2" output="$3"
   if ((status == 0)); then return 0; fi

@@ -15,7 +15,7 @@ read_typed_line() {
 }
 
 # Exits if another script on this machine is waiting at a prompt. The waiting script is not killed automatically,
-# because the operator may still be about to answer.
+# because a silently cut connection looks just like an operator who is still thinking.
 require_no_open_prompt() {
   local file question
   for file in /dev/shm/plan.*/question; do

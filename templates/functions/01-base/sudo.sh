@@ -1,5 +1,5 @@
-# Reads a message from standard input, and prints it with sudo before each command, ready for the operator to paste.
-# Error and progress lines stay unchanged, because the commands in them are not meant to be run.
+# Copies a message from standard input. If the operator used sudo, puts sudo before each command that needs root, ready
+# to paste. Error and progress lines stay unchanged, because the commands in them are not meant to be run.
 add_sudo() {
   local commands='bash [^ 0-9-]|journalctl |fuser |kill [0-9]|ss -|ssh [^ ]+ true|ip (address|route) add '
   commands+="|$(get_service_command_pattern)" || return

@@ -16,7 +16,7 @@ require_no_etcd_at_old_addresses() {
   listening=$(get_listening_endpoints "${seconds}" "${!host_at[@]}")
   if [[ -n "${listening}" ]]; then
     host="${host_at["${listening%%$'\n'*}"]}" former="${FORMER_ADDRESS_OF["${host}"]}"
-    fix="power that machine off, then run this script again. If that machine is not part of this cluster, leave it on, and run: ip route add unreachable ${former}"
+    fix="power that machine off, then run this script again. Only if that machine is not part of this cluster, leave it on, and run: ip route add unreachable ${former}"
     if [[ "${host}" == "${HOST}" ]]; then
       fix="first check that this address belongs to another machine. $(print_nat_advice "${former}"), and leave out --address. Otherwise ${fix}"
     fi

@@ -5,7 +5,7 @@
 # Each script saves the known moves in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
 
 # Updates the address variables of hosts whose IP address has changed. Reads the file plan-recovery/addresses, and then
-# the options --moved and --address, which override it. The arguments are the data directories that may have that file.
+# the options --moved and --address, which override it. The file comes from the first given data directory that has it.
 load_new_addresses() {
   local directory host former address move
   local moves="${OPTIONS[--moved]:-}"

@@ -74,7 +74,7 @@ require_etcd_error_about_data() {
       'check free -m, df and ulimit -a, then run this script again. This does not mean that the data is damaged'
   elif is_permission_or_io_error "${failure}" || [[ ! "${failure,,}" =~ ${files}|${damage} ]]; then
     die 75 "the temporary etcd failed: ${failure}" \
-      'correct the cause, then run this script again. If the error is about damaged data, see damaged-data.md'
+      'correct the cause, then run this script again. Only if the error is about damaged data, see damaged-data.md'
   fi
 }
 

@@ -1,5 +1,5 @@
 # Calls one of etcd's HTTP endpoints. These work without quorum, because they need only a client certificate. etcdctl
-# does not, because it must log in, and a login needs quorum.
+# fails without quorum, because it must log in, and a login needs quorum.
 etcd_http_request() {
   local seconds="$1"
   http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"

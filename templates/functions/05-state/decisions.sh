@@ -6,7 +6,7 @@
 # - Every other host is expected to return.
 # - A command-line option, or an answer at a prompt, changes the decision only for the hosts that it names.
 # - A decision is deleted when its host is back or has been removed, or when the recovery ends.
-# - Promotions do not wait for a permanently lost host, even with --yes. Its removal is still confirmed separately.
+# - Promotions do not wait for a permanently lost host, even with --yes. But a saved decision never confirms a removal.
 # The map is saved in the etcd key plan-recovery/incident, or in RUN_DIR/fates while this host is still restoring etcd.
 
 # Loads the operator's decisions to replace or retire lost hosts into LOST_HOST_ACTION_OF. The argument is the value of

@@ -2,7 +2,7 @@
 # A stage leaves several marker files, and any one of them is enough. Deleting one by accident therefore does not make a
 # script repeat the stage. The file names that earlier releases used count too.
 
-# Succeeds if a recovery's directory shows that any of the given jobs has finished. A job is a script, such as `verify`.
+# Succeeds if a recovery's directory shows that any of the given jobs (scripts, like `verify`) finished for this host.
 has_finished_job() {
   local directory="$1" job
   for job in "${@:2}"; do

@@ -18,7 +18,7 @@ load_restore_plan() {
   fi
 }
 
-# Exits unless the file named by --save-plan can be written. An existing file must be empty or an earlier restore plan.
+# Exits unless any file named by --save-plan can be created, is empty, or is an earlier restore plan.
 require_writable_plan_file() {
   local file="${OPTIONS['--save-plan']:-}"
   if [[ -z "${file}" ]]; then

@@ -211,8 +211,8 @@ is_recovery_dir_current() {
   has_marker_file id && [[ "$(<"${RUN_DIR}/id")" == "${RECOVERY_ID}" ]] && ! is_recovery_abandoned
 }
 
-# Creates RUN_DIR for the recovery RECOVERY_ID, unless it already exists. Marks all earlier recoveries on this host as
-# superseded, so that they can no longer be resumed or rolled back.
+# Creates RUN_DIR for the recovery RECOVERY_ID, unless it already belongs to that recovery. Marks all earlier recoveries
+# on this host as superseded, so that they can no longer be resumed or rolled back.
 create_recovery_dir() {
   local directory suffix
   if is_recovery_dir_current; then return; fi

@@ -214,8 +214,8 @@ require_snapshot_checksum() {
   fi
 }
 
-# Verifies a backup of any format, and exits if the backup is unusable. Writes manifest.json to the given directory and,
-# for an archive, also extracts the certificates and configuration there.
+# Verifies a backup of any format, and exits if the backup is unusable. Writes only to the given directory:
+# manifest.json and, for an archive, the certificates and configuration.
 open_backup() {
   local file="$1" directory="$2" format version ca
   require_responding_file_system "${file}" 'start the file server, or use another copy of the backup'

@@ -1,5 +1,5 @@
-# Exits unless this machine is a manager of a usable Swarm, or has a stack file for creating a new Swarm.
-# Also exits if another recovery is in progress in the Swarm.
+# Exits unless this machine manages a Swarm that has a leader and no other recovery in progress, or can safely force a
+# new Swarm cluster, or needs a new Swarm and has a stack file for it.
 # Sets SWARM_ACTION to what phase 1 must do to get a Swarm with a leader:
 #   keep      nothing
 #   force     run docker swarm init --force-new-cluster
@@ -44,7 +44,7 @@ require_no_leftover_swarm_state() {
   docker_root=$(get_docker_info .DockerRootDir)
   if [[ -s "${docker_root}/swarm/docker-state.json" ]]; then
     die 75 "Docker reports no Swarm, but ${docker_root}/swarm still has the files of a Swarm" \
-      "systemctl restart docker, then run this script again. If Docker still reports no Swarm, rename ${docker_root}/swarm. This script then creates a new Swarm"
+      "systemctl restart docker, then run this script again. Only if Docker still reports no Swarm, rename ${docker_root}/swarm. This script then creates a new Swarm"
   fi
 }
 
@@ -304,8 +304,8 @@ stop_database_containers() {
   query_each_in_parallel "${containers}" stop_database_container
 }
 
-# Stops the Postgres in one container, and then kills the container. Waits only briefly, because the other databases are
-# down meanwhile. If Postgres has not stopped by then, the container is left for Docker to stop.
+# Stops the Postgres in one container. Kills the container only if Postgres is known to have stopped, and otherwise
+# leaves it for Docker to stop. Waits only briefly, because the other databases are down meanwhile.
 # If a fast shutdown takes over 1 s, this switches to an immediate shutdown, but only where the next start stays cheap:
 #   - on a replica, which can hang looking up its lost primary. It just replays the WAL since its last restartpoint
 #   - on a primary that has written its shutdown checkpoint, and can hang archiving WAL. It has no WAL to replay

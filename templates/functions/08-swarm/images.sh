@@ -101,7 +101,7 @@ fetch_images() {
 }
 
 # Pulls the Control Plane's image. If no registry has its digest, switches the service to a local image with the same
-# tag.
+# tag, but only if that tag names a version.
 fetch_control_plane_image() {
   local image="$1"
   local advice

@@ -18,8 +18,8 @@ assess_swarm_membership() {
   esac
 }
 
-# Prints this machine's relation to the recovery host's Swarm: `member NODE_ID`, `foreign` (in another Swarm) or `none`.
-# If the relation is unclear, prints Docker's own state.
+# Prints this machine's relation to the recovery host's Swarm: `member NODE_ID`, `foreign` (in another Swarm, or at an
+# outdated address) or `none`. If the relation is unclear, prints Docker's own state.
 # The recovery host is recognized by its node ID, because Swarm and etcd may use different addresses. Its absence from
 # Docker's list of managers is not enough for `foreign`, because Docker may still be reconnecting.
 probe_swarm_membership() {

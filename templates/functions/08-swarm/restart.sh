@@ -22,7 +22,7 @@ restart_stale_clients() {
 }
 
 # Sets RESTARTS to the hosts whose Control Plane still needs a restart, with this host last. A server that still has its
-# start guard is always selected, because Swarm needs a restart to remove the guard's mount. The policy adds more hosts:
+# start guard is selected under any policy, because removing the guard's mount needs a restart. The policy adds:
 #   all-at-once   every host that has not been restarted yet
 #   rolling       this host, but only if a server of the old cluster has rejoined
 # The rolling policy skips a server that has joined as a new host, because that server has never seen the old cluster.

@@ -131,7 +131,7 @@ require_usable_stack_image() {
   fi
 }
 
-# Exits unless this machine's host name satisfies the placement constraints of the Control Plane's service.
+# Exits unless this machine's host name meets the placement constraints of its service, as far as they are known.
 # Docker shows the constraints only while the Swarm has a leader, and checking after --force-new-cluster would prolong
 # the outage. So without a leader, this exits only if it finds both of these signs of a renamed machine:
 #   - The last container had a different host name. (An innocent cause is "hostname:" in the stack file.)

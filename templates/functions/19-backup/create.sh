@@ -152,7 +152,7 @@ collect_configuration() {
   collect_service_files "${directory}"
   describe_control_plane >"${directory}/running.json"
   size=$(du -sk -- "${directory}" | cut -f 1)
-  if ((size > 8192)); then # a restore reads only that much before the snapshot: see read_archive_head
+  if ((size > 8192)); then # these files must fit into the part that read_archive_head reads
     die 78 "certificates and configuration take ${size} KiB, but a backup can contain at most 8192 KiB" \
       'remove the large files from before.files or certificates/'
   fi

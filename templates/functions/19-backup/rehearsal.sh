@@ -1,7 +1,7 @@
 # The rehearsal is a test restore: it restores the newest archive in a separate directory, and compares the result with
 # the running cluster.
 
-# Exits unless it can take this host's lock for backups and rehearsals.
+# Exits unless this is the only backup or rehearsal that is running here.
 # Also arranges for a later failure of the rehearsal to be recorded. Otherwise watch.sh and the report would keep
 # showing the last success.
 begin_rehearsal() {

@@ -1,6 +1,6 @@
-# Formats the effects of a script as a table for the confirmation prompt. Each input line has a subject (such as a host
-# or a database node), the kind of effect, and its description. A table of more than 14 rows is shortened by
-# merging rows with the same description. $all turns that off.
+# Formats the effects of a script as a table for the confirmation prompt. Each input line has a subject
+# (such as a host or a database node), the kind of effect, and its description. A table of more than 14 rows
+# is shortened by merging rows with the same description. $all turns that off.
 def in_order_by(key): to_entries | group_by(.value | key) | sort_by(.[0].key) | map(map(.value));
 # Joins a list of names for one table row, and shortens a list of more than three.
 def abridge: if length == 1 then first

@@ -105,8 +105,8 @@ ask_about_lost_host() {
   echo "${host}=${decision}"
 }
 
-# Asks whether a network partition can be ruled out. Every run asks again, because someone may have started the other
-# servers since the last answer.
+# Asks whether a network partition can be ruled out. Only a typed no rules it out. Every run asks again, because the
+# other servers may have run since the last answer.
 ask_about_partition() {
   local typed flag='--hold-promotions'
   info "Could the other servers have kept running after ${HOST} lost contact with them?"

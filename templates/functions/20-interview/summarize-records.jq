@@ -7,7 +7,7 @@
 #   5   whether the re-add script has to restore anything that a removed host had: yes, maybe or no
 #   6   the ID of the latest recovery
 #   7   the value of the key plan-recovery/incident, which says how far that recovery has come
-#   8   HOST=STATE for each server, where STATE says whether it has its backup timers: see save_timer_state
+#   8   HOST=STATE for each server whose backup timers have a recorded state: see save_timer_state
 def includes_registered_host: any(.[]; IN($registered / "\n" | .[]));
 # Whether the re-add script still has work to do for one database, to restore what removed hosts had.
 def has_work: .copied[0] or .closed[0] or .first_backups[0] or (.hosts | keys | includes_registered_host)

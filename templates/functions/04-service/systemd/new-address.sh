@@ -1,5 +1,5 @@
-# Exits unless this host's new address can take effect in its systemd unit. apply_new_address writes the address to the
-# configuration file. An old address in the unit's PGEDGE_PEER_ADDRESSES would override that file.
+# Exits unless the systemd unit of a host that has moved leaves PGEDGE_PEER_ADDRESSES unset, or has the new address.
+# An old address in that variable would override the configuration file that apply_new_address writes.
 require_no_old_address_in_unit() {
   local environment
   if ! has_own_address_changed; then return 0; fi
