@@ -3,8 +3,8 @@
 #   leader        the name in Patroni's leader key, or null
 #   timeline      the highest timeline that Patroni knows of
 #   position      the last WAL position that a primary published
-#   synchronous   with synchronous_mode, the instances that are sure to have every acknowledged commit. In quorum mode,
-#                 any one standby may lack a commit, so only the primary is listed
+#   synchronous   with synchronous_mode, the instances that are sure to have every acknowledged commit. If a
+#                 commit needs only some of the standbys (quorum mode), only the primary is sure to have it
 #   instances     the node's instances. `is_registered` means that an instance has a Patroni member key, and so could
 #                 become the leader
 . as {$instances, $holds, patroni: $keys}

@@ -1,7 +1,7 @@
 # Updates a host's certificates and configuration when that host, or the recovery host, has moved to a new address.
 
-# Exits unless this host's address is free for it to use. Only a host that has moved is checked. Another host may have
-# taken the new address, by moving there or by joining the cluster with it.
+# Exits unless this host, if it has moved, has an address that no other host uses. Another host may have taken the new
+# address, by moving there or by joining the cluster with it.
 require_new_address_unused() {
   local owner
   if ! has_moved "${HOST}"; then return 0; fi

@@ -1,8 +1,8 @@
 # Sets aside the data of instances that were dropped when their host was removed. Otherwise the Control Plane would
 # start a re-added node on that stale data, instead of copying it from another node.
 
-# Exits unless the directory of every dropped database instance can be set aside. Setting aside renames the directory,
-# which is impossible for a mount point.
+# Exits unless each dropped database instance is in a directory that is not a mount point. Setting the data aside
+# renames the directory, which is impossible for a mount point.
 require_no_instance_mount_points() {
   local directories
   directories=$(list_instance_directories)

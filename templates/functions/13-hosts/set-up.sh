@@ -24,7 +24,7 @@ has_backup_timer() { [[ -e "/etc/systemd/system/plan-${CLUSTER}-${HOST}-snapshot
 
 # Succeeds if this server should have backup and monitoring timers, but still lacks them. The argument `state` is the
 # value of the etcd key plan-recovery/set-up/HOST. A recovery host on a new machine lacks the timers although its state
-# is `installed`. Only the removal of a host sets `pending`, and the recovery host is never removed.
+# is `installed`. That host was restored from a backup, so no removal has set its state to `pending`.
 is_missing_timers() {
   local state="$1"
   [[ "${state}" == 'pending' ]] || { [[ "${state}" == 'installed' ]] && ! has_backup_timer; }

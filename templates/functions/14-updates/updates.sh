@@ -81,7 +81,6 @@ record_pending_update() {
 #   failed               the update has failed, or is running and --cancel-task is about to cancel it. If the update was
 #                        itself sent with --cancel-task, it is not cancelled, and counts as running
 #   superseded           the update has failed, and somebody else has updated the database since
-#   superseded           the update failed, and somebody else has updated the database since
 get_last_database_update() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"

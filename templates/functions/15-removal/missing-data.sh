@@ -29,5 +29,5 @@ require_data_lost_for_good() {
   done
   if [[ -z "${unconfirmed}" ]]; then return 0; fi
   die 78 "the data of ${unconfirmed//,/, } is missing on ${HOST}, and its disk may only be unmounted" \
-    "mount the disk, and run this script again. If you are sure that the data is lost for good, add --data-lost ${unconfirmed}"
+    "mount the disk, and run this script again. Only if the data is lost for good, add --data-lost ${unconfirmed}"
 }

@@ -6,7 +6,8 @@
 # then compared, and the lost hosts are checked again to be down. Finally, a single update removes all of those hosts.
 # Reason: a refusal is harmless only before anything has been dropped, and a host can boot while the script is running.
 
-# Exits unless each host to be removed is down: its ports are closed, and the API does not list it as up.
+# Exits unless each host to be removed is down: the API does not list it as up, and either its ports are closed or the
+# Control Plane that answers there is empty.
 # The API would also remove a running host, so the script checks this itself: once in the preflight checks, and again
 # before each removal.
 require_hosts_down() {
@@ -96,10 +97,10 @@ select_lost_hosts() {
     <<<"${HOST_RECORDS}" | sort -V | paste -sd ,
 }
 
-# Exits unless the lost hosts can be removed safely from every database. Plans all removals before any is made.
-# Sets REMOVALS to the affected databases that keep a node. Each must have a valid update, and it must be possible to
-# check its surviving nodes for missed commits.
-# Sets DELETIONS to the databases with no node left. Each must be named in --delete-database or --restore-database.
+# Exits unless each database can drop its lost instances, its surviving nodes can be checked for missed commits, and
+# --delete-database or --restore-database names every database that has no node left.
+# Validates the updates of all databases before the first one is sent. Sets REMOVALS to the affected databases that keep
+# a node, and DELETIONS to those with no node left.
 plan_lost_host_removals() {
   local lost_hosts="$1"
   local database directory hosts lost
@@ -224,7 +225,7 @@ wait_for_primaries() {
   fi
 }
 
-# Exits unless the Control Plane can update every database when it removes the host.
+# Exits unless every database that the host's removal would update can be updated.
 # Since Control Plane 1.0, removing a host updates every database that is available, degraded or failed. The removal
 # would therefore hang if any of those databases had a host that is down.
 require_host_removal_can_finish() {
@@ -364,8 +365,8 @@ delete_instance_etcd_users() {
   done
 }
 
-# Deletes leftover etcd records of completed host removals. An interrupted script leaves such a record as a database's
-# last update. A later removal would mistake the record for its own, and conclude that it has completed.
+# Deletes the field `update` from each etcd key plan-recovery/removed/DATABASE, if it describes a completed removal. An
+# interrupted script leaves that field behind. A later removal would mistake it for its own, and seem to have completed.
 clear_finished_removal_updates() {
   local database update
   for database in "${DATABASES[@]}"; do

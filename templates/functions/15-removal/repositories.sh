@@ -6,7 +6,7 @@ has_backup_repository() {
   is_true '.spec | any(., .nodes[]; .backup_config.repositories[0])' "${directory}/request.json"
 }
 
-# Exits if this host can reach none of a database's backup repositories. Tests only repositories that all nodes share.
+# Exits if all nodes of a database share the same backup repositories, and this host can reach none of them.
 require_reachable_repository() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"

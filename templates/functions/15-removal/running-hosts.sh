@@ -7,8 +7,8 @@
 # Reason: --replace declares that the disk is lost, but a running old machine proves that the disk still exists. A mere
 # answer at the host's address is no such proof, because the replacement machine may already have that address.
 
-# Exits unless the old machine of each host with database instances appears to be off. Skips this check at a terminal,
-# where the operator decides instead: report_lost_hosts_still_up adds a warning to the confirmation prompt.
+# Exits unless the old machine of each host that is to lose database instances appears to be off. Skips this check at a
+# terminal, where the operator decides instead: report_lost_hosts_still_up adds a warning to the confirmation prompt.
 require_old_machines_off() {
   local hosts="$1"
   local signs host sign
@@ -17,7 +17,7 @@ require_old_machines_off() {
   if [[ -z "${signs}" ]]; then return 0; fi
   read -r host sign <<<"${signs}"
   die 78 "${host} is NOT OFF: ${sign}, so it may still have its database instances" \
-    "if it has its disk, run bash recover.sh there instead of removing it. If you really want to drop its instances, add --remove-running ${host}"
+    "if it has its disk, run bash recover.sh there instead of removing it. Only if you want to drop its instances anyway, add --remove-running ${host}"
 }
 
 # Prints HOST EVIDENCE if a host has database instances and its old machine is running. Skips the two kinds of host that
@@ -57,7 +57,7 @@ report_lost_hosts_still_up() {
   done <<<"${signs}"
 }
 
-# If a host that was declared lost appears to be running, prints its name and the output of find_evidence_host_is_up.
+# If a host that was declared lost is still registered, prints its name and any output of find_evidence_host_is_up.
 describe_lost_host_if_up() {
   local host="$1"
   if is_registered "${host}"; then printf '%s ' "${host}" && find_evidence_host_is_up "${host}"; fi

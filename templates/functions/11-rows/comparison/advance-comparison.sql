@@ -1,7 +1,7 @@
 -- Runs the next step of a row comparison. A step scans tables for a few seconds. The last step plans the
 -- repair. If reading a table fails, the next step retries with the table's current definition. After three
--- failures the table is left out. But a lock may soon be gone, so a locked table fails the comparison.
--- Returns the repair plan so far:
+-- failures the table is left out. If the third failure is a lock timeout, the comparison fails instead,
+-- because the lock may soon be gone. Returns the repair plan so far:
 --   is_planned      false while there is more to do
 --   compared, waiting   the number of tables compared so far, and the names of the tables still to compare
 --   percent         the share of the rows that has been compared

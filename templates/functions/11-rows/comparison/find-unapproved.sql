@@ -33,7 +33,7 @@ BEGIN
       WHERE (a.subject, a.node, a.name, a.source, a.kind)
           = (c.subject, c.node, c.name, c.source, pg_temp.classify_change(c.old_row, c.new_row))
         AND a.key IS NULL)
-    -- The application may delete a row that this repair inserts. The approval covers that delete too.
+    -- An approved insert also lets the repair delete that row again, if the application has deleted it.
     AND NOT (c.reason = 'deleted during this repair' AND EXISTS (
       SELECT FROM approved AS a
       WHERE (a.subject, a.node, a.name, a.source, a.kind) = (c.subject, c.node, c.name, c.source, 'insert')))

@@ -1,4 +1,4 @@
-# Prints the --approve IDs that an earlier run has already used, and that are therefore invalid now. Reads
+# Prints those of the operator's --approve IDs that are invalid, because an earlier run has used them. Reads
 # two JSON documents: the request for a row comparison, then the resulting repair plan. Prints nothing if
 # the plan needs no further decision.
 include "plan-words";

@@ -10,7 +10,7 @@
 -- A term allows one `kind` of change (insert, update or delete) to one table on one node, from one source node. It
 -- names the row by its `key`. It also names the row's version by its `xid`, unless applications keep writing the row.
 -- If different rows keep diverging, the ID would change before the operator could type it. The choice is then flagged
--- `is_open_ended`. Its terms have no key, so they allow the same kind of change to any row of the table.
+-- `is_open_ended`. Its terms have no key: they cover any row, but no other kind, table, node or source.
 --
 -- Defines `offer_choices` and `record_operator_decisions`.
 -- Writes: plan_comparison, and temporary tables
@@ -65,7 +65,7 @@ CREATE FUNCTION pg_temp.offer_proposed_changes() RETURNS void LANGUAGE sql AS $$
 
 -- Offers the choices for each undecided table: take one node's rows, or leave the difference. In a table
 -- with delta-apply columns, values keep changing while the operator decides. So choosing a node also
--- approves updates to any row of such a table, provided that the chosen node has every commit.
+-- approves updates to any row of such a table, unless the chosen node may lack commits.
 CREATE FUNCTION pg_temp.offer_table_choices() RETURNS void LANGUAGE sql AS $$
   INSERT INTO choices
   SELECT name, offered.answer, has_deltas IS TRUE AND offered.answer NOT IN (SELECT node FROM missed_commits),

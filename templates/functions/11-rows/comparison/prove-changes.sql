@@ -87,8 +87,8 @@ CREATE FUNCTION pg_temp.exclude_tables_from_proposal() RETURNS void LANGUAGE sql
   GROUP BY name $$;
 
 -- Proposes to repair a lagging node with rows from the source node, which has missed no commits. A row is
--- proposed only if the lagging node has missed a write to it, and has not written it since. Proposes
--- nothing if --source-of-truth names a different source node.
+-- proposed only if the missed writes explain the difference, and the lagging node has no later version of
+-- its own. Proposes nothing if --source-of-truth names a different source node.
 CREATE FUNCTION pg_temp.propose_missed_writes() RETURNS void LANGUAGE sql AS $$
   INSERT INTO plan_comparison.changes
   SELECT own.node, name, key, change.*, reason, source.node

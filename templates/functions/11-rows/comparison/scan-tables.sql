@@ -7,8 +7,8 @@ SELECT scans.*, tables.has_key, tables.is_strict, tables.size, tables.largest, t
 FROM plan_comparison.scans JOIN tables USING (name) WHERE is_alike AND failures < 3;
 
 -- Chooses the tables to compare: every table that was written to by a missed commit or a discarded
--- transaction. Chooses all tables if the affected ones are unknown. Also chooses all tables if an affected
--- one no longer exists, because it may have been renamed.
+-- transaction, or that the request names. Chooses all tables on request, for a newly copied node, or if the
+-- affected ones are unknown. That includes a chosen table that is gone, because it may have been renamed.
 CREATE FUNCTION pg_temp.choose_tables() RETURNS void LANGUAGE sql AS $$
   INSERT INTO plan_comparison.scans (name)
   SELECT name FROM plan_comparison.evidence WHERE name IS NOT NULL
