@@ -43,7 +43,7 @@ get_seconds_until_members_are_known() {
 # knows only the recovery host. That matters once etcd has three members, and so could survive a failure itself.
 # Restarting a server's Control Plane makes each Patroni that is connected to its etcd fetch the current members.
 # - With three or four members, restarting the recovery host is enough. A Patroni that is connected to another server
-#   already knows two members.
+#   already knows two members, which is enough for the one failure that such a cluster survives.
 # - With five or more members, every server must have restarted, because etcd can then survive two failures.
 may_patroni_lack_members() {
   local voters="$1"

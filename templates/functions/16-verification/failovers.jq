@@ -2,7 +2,7 @@
 # by itself, a subscriber can skip the new primary's first commits. The replication positions soon hide
 # that.
 # Failovers are found from timelines: each promotion begins one, and Patroni records its leader.
-#   The same leader as in the previous timeline: the leader has only restarted, and nothing was skipped.
+#   The same leader as in the previous timeline: it has only restarted, and has kept its own slots.
 #   A different or unknown leader: this counts as a failover.
 # Patroni records no leader for timeline 1. That leader is the one instance that was not created as a copy.
 def list_unchecked_failovers($primaries):

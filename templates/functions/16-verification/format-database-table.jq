@@ -13,4 +13,4 @@ sort_by(.id | natural_key) | (.[].findings[] | select(.is_accepted).text) |= "ac
   ($uncompared[] | "Database \(.id): \(.verdict.remarks[1:][]?)"),
   ($uncompared | map(select(.status == "ok").id) | select(. != [])
     | "There is no sign of a missed commit, so no rows were compared in this step. To compare them, run: bash recover.sh --compare \(join(","))"),
-  ($acceptable[] | "To leave \(.id) as the table describes it, you can accept these findings with: bash recover.sh --accept \(.acceptance_id)")
+  ($acceptable[] | "Only if \(.id) is to stay as the table describes it, accept these findings with: bash recover.sh --accept \(.acceptance_id)")

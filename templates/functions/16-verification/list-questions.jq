@@ -8,7 +8,6 @@
 #              that the nodes have diverged
 # The positions must be read before the sync events are sent. Otherwise a subscriber that is ahead of its
 # provider's WAL would skip an event, and still seem to have received it.
-#              the nodes have diverged
 include "answers";
 
 merge_query_results | . as $db | (.nodes | length > 1) as $has_peers | .instances[] | . as {$id, $node}

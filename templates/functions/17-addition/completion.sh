@@ -8,7 +8,7 @@
 # missing afterwards.
 
 # Gives each new node the replication sets, sequences and settings of the node that it replaces. Then compares each
-# copied node's rows with its source node. Does nothing if the operator has passed --open-node, which opens these nodes
+# copied node's rows with its source node. Does nothing if --open-node names all of these nodes, which are then opened
 # to clients without checks.
 complete_nodes() {
   local database="$1" nodes="$2"

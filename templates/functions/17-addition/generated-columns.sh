@@ -19,8 +19,8 @@ omit_generated_columns() {
 }
 
 # Removes the temporary column lists that kept generated columns out of a node's copy. Exits on failure, because a
-# leftover list would stop new columns from replicating, unnoticed by verification. Only warns if the operator has
-# passed --open-node to open the copied nodes without checks.
+# leftover list would stop new columns from replicating, unnoticed by verification. Only warns if --open-node names
+# all of the copied `nodes`, which are then opened without checks.
 remove_temporary_column_lists() {
   local database="$1" nodes="${2:-}"
   local problem="could not remove the temporary column lists of database ${database}: plan-recovery/log says why"

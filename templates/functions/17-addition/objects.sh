@@ -15,8 +15,8 @@ add_schema_objects() {
       | $metadata[0] | map_values(.objects = $objects[.instance])' 4<<<"${metadata}"
 }
 
-# Compares a copied node with its source node. Prints a line of JSON for each schema object, setting or grant that is
-# missing or different on the copy. jq_compare_objects defines the fields.
+# Compares a copied node with the lost node's saved metadata, or else with its source node: see jq_compare_objects.
+# Prints a line of JSON for each schema object, setting or grant that is missing or different on the copy.
 compare_schema_objects() {
   local database="$1" node="$2"
   local name

@@ -38,8 +38,8 @@ require_no_stale_instance_data() {
 }
 
 # Cancels the database update and exits if a new node has started on old data, because its copy would never finish. This
-# can happen if the old disk was mounted late, or if an older release of these scripts began the copy. Data counts as
-# old if initdb ran at least 60 s before the instance was created. The margin allows for clock skew.
+# can happen if the old disk was mounted after its host was checked, or if an older release of these scripts began the
+# copy. Data counts as old if initdb ran at least 60 s before the instance was created, which allows for clock skew.
 cancel_copy_on_old_data() {
   local path="$1" database="$2"
   local current copies node host initialized created

@@ -1,6 +1,6 @@
 # Plans how each database gets its replaced hosts back, and checks those plans before anything changes.
 
-# Exits unless this host's lost instances can be removed, and the operator has agreed to any deletion of a database.
+# Exits unless this host's lost instances can be removed, and an option names any database that would be deleted.
 # After this host gets a new disk, the Control Plane still lists the instances of the old disk. It rebuilds them only
 # after they have been removed from their databases. This function plans those removals. It sets REMOVALS to the
 # databases to update, and DELETIONS to the databases that have no node on any other host.

@@ -1,6 +1,6 @@
 # Implements --open-node, which opens a new node to clients without its final set-up and checks. Operators use it when
-# those steps keep failing. The skipped checks are still due, so the node is not recorded as complete, and the next
-# verification compares all of its rows.
+# those steps keep failing. No other option opens a closed node. The skipped checks are still due, so the node is not
+# recorded as complete, and the next verification compares all of its rows.
 
 # Succeeds if --open-node names all of these nodes. Naming only some has no effect, because a database's new nodes are
 # opened together, in one update. is_unchecked in addition-facts.jq applies the same test.
