@@ -53,7 +53,7 @@ load case
   fails 75 'host-4 is unreachable' "${clients}"
   switch_off host-4
   fails 75 'host-4 is not a ready node' "${clients}"
-  assert_fix 'If you are sure that the host is lost for good'
+  assert_fix 'Only if the host is lost for good'
   applied guide-rejoin/host-1/5-remove.sh:host-4
   already_done "${clients}"
 }

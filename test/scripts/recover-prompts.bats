@@ -51,7 +51,7 @@ type_in_terminal() {
 @test "recover.sh passes each option only to the scripts that take it" {
   run_recover host-1 --yes --fenced host-2 --fenced host-3 --from 'root/a backup' --verbose
   assert_ended 0
-  assert_line --partial 'If you are sure that the disk of host-2 is lost for good, run on host-1: bash recover.sh --replace host-2'
+  assert_line --partial 'Only if the disk of host-2 is lost for good, run on host-1: bash recover.sh --replace host-2'
   run_recover host-1 --yes --replace host-2,host-3 --cancel-task app --connect-as admin
   run cat "${copy}/calls"
   assert_line --regexp '^host-1/1-prepare.sh --apply --verbose --fenced host-2,host-3 --from /+root/a backup$'

@@ -73,7 +73,7 @@ start_client_service() {
   if [[ "${node_state}" != 'ready' ]]; then
     if ! is_machine_answering "${API_URL_OF["${host}"]}"; then info "${host} does not answer. If it is off, power it on now"; fi
     if ! poll_until "${DEADLINE_SWARM}" "the Swarm node of ${host}" 'ready.*' probe_client_swarm_node "${host}"; then
-      offer=$(print_host_removal_advice "${host}" ". If you are sure that the host is lost for good: bash recover.sh --replace ${host}")
+      offer=$(print_host_removal_advice "${host}" ". Only if the host is lost for good: bash recover.sh --replace ${host}")
       die_timed_out "${host} is not a ready node of this Swarm" \
         "start it and run bash recover.sh there, then run this script again${offer}"
     fi
