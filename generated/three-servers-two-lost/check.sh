@@ -885,7 +885,7 @@ get_recovery_id_from_etcd() { etcdctl_timed get --print-value-only plan-recovery
 # A stage leaves several marker files, and any one of them is enough. Deleting one by accident therefore does not make a
 # script repeat the stage. The file names that earlier releases used count too.
 
-# Succeeds if a recovery's directory shows that any of the given jobs has finished. A job is a script, such as `verify`.
+# Succeeds if a recovery's directory shows that any of the given jobs (scripts, like `verify`) finished for this host.
 has_finished_job() {
   local directory="$1" job
   for job in "${@:2}"; do
@@ -1147,7 +1147,7 @@ get_ca_fingerprint() {
 # == members.sh
 
 # Calls one of etcd's HTTP endpoints. These work without quorum, because they need only a client certificate. etcdctl
-# does not, because it must log in, and a login needs quorum.
+# fails without quorum, because it must log in, and a login needs quorum.
 etcd_http_request() {
   local seconds="$1"
   http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
@@ -1278,7 +1278,7 @@ get_other_servers_in_state() {
 # Each script saves the known moves in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
 
 # Updates the address variables of hosts whose IP address has changed. Reads the file plan-recovery/addresses, and then
-# the options --moved and --address, which override it. The arguments are the data directories that may have that file.
+# the options --moved and --address, which override it. The file comes from the first given data directory that has it.
 load_new_addresses() {
   local directory host former address move
   local moves="${OPTIONS[--moved]:-}"
@@ -1447,9 +1447,9 @@ get_control_plane_etcd_value() {
 
 # == source.sh
 
-# Exits unless this host has the tools, credentials and certificates that a recovery needs. Its etcd data must also be
-# movable, the loopback ports must be free, and its service must match the inventory. A host in a healthy cluster passes
-# these checks too. The argument `directory` has the credentials: it is the data directory, or an extracted backup.
+# Exits unless this host has etcd's tools, valid credentials and certificates, movable etcd data, free loopback ports,
+# and a service that matches the inventory. A host in a healthy cluster passes these checks too.
+# The argument `directory` has the credentials: it is the data directory, or an extracted backup.
 require_recoverable_host() {
   local directory="${1:-${DATA_DIR}}"
   require_enough_virtual_memory
@@ -1473,8 +1473,8 @@ require_installed_version_fits_backup() {
   require_version_fits_backup 'this machine' "${version}"
 }
 
-# Exits unless there is etcd data or a backup to restore. If the inventory names a backup with a checksum, the file must
-# match it. Once phase 2 has restored data, this also exits if --from asks for different data.
+# Exits unless there is etcd data or a backup to restore, the inventory's backup matches any checksum given for it, and
+# --from agrees with any data that phase 2 has already restored.
 # The arguments come from the inventory. Sets BACKUP_FILE and CREDENTIALS_DIR, and sets SOURCE to what is restored:
 #   local      this host's etcd/, or BACKUP_FILE if there is one and it is newer
 #   backup     BACKUP_FILE
@@ -1566,8 +1566,8 @@ require_matching_file_checksum() {
   fi
 }
 
-# Exits unless the data to restore is intact, and at least as new as that of every server that answers.
-# The data must also fit on the disk, and the installed Control Plane must be the release that wrote it.
+# Exits unless the data to restore is intact, fits on the disk, suits the installed Control Plane release, and is at
+# least as new as that of every server that answers.
 # Without --from, the data must also be at least as new as every local backup.
 # Sets LOCAL_BACKUPS. If this host's etcd is not running, also sets FILE_REVISION, the revision of etcd's database file.
 require_usable_restore_source() {
@@ -1761,7 +1761,7 @@ require_no_etcd_at_old_addresses() {
   listening=$(get_listening_endpoints "${seconds}" "${!host_at[@]}")
   if [[ -n "${listening}" ]]; then
     host="${host_at["${listening%%$'\n'*}"]}" former="${FORMER_ADDRESS_OF["${host}"]}"
-    fix="power that machine off, then run this script again. If that machine is not part of this cluster, leave it on, and run: ip route add unreachable ${former}"
+    fix="power that machine off, then run this script again. Only if that machine is not part of this cluster, leave it on, and run: ip route add unreachable ${former}"
     if [[ "${host}" == "${HOST}" ]]; then
       fix="first check that this address belongs to another machine. $(print_nat_advice "${former}"), and leave out --address. Otherwise ${fix}"
     fi
@@ -2070,7 +2070,7 @@ assess_quorum_from_probes() {
   IFS=';' read -r QUORUM_VERDICT QUORUM_HOSTS TALLY <<<"${result}"
 }
 
-# Exits unless quorum is lost. That means that no server has a leader, and too few voting members can run to elect one.
+# Exits unless quorum is lost: no server has a leader, and too few voting members can run to elect one.
 # An unreachable server counts as down here, so phase 1 must also have the operator confirm that it is off.
 # The argument is `local` if the recovery restores this host's own etcd data.
 require_quorum_lost() {
@@ -2085,7 +2085,7 @@ require_quorum_lost() {
     if [[ "${service_state}" != 'stopped' ]]; then
       stop_command=$(get_stop_command)
       die 75 "${SERVICE} is running here, but does not answer on the ports in the inventory" \
-        "if it has just started, wait a minute; otherwise correct the ports. If the ports are right and it cannot start: ${stop_command}, then run this script again"
+        "if it has just started, wait a minute; otherwise correct the ports. Only if the ports are right and it cannot start: ${stop_command}, then run this script again"
     fi
     # A stopped member with intact data counts as able to run, because starting it may be enough to restore quorum.
     if [[ "${source}" == 'local' && -d etcd/member/wal ]]; then STATE_OF["${HOST}"]='startable'; fi
@@ -2639,8 +2639,8 @@ require_no_newer_backup() {
 
 # == force-new-cluster.sh
 
-# Exits unless this machine is a manager of a usable Swarm, or has a stack file for creating a new Swarm.
-# Also exits if another recovery is in progress in the Swarm.
+# Exits unless this machine manages a Swarm that has a leader and no other recovery in progress, or can safely force a
+# new Swarm cluster, or needs a new Swarm and has a stack file for it.
 # Sets SWARM_ACTION to what phase 1 must do to get a Swarm with a leader:
 #   keep      nothing
 #   force     run docker swarm init --force-new-cluster
@@ -2685,7 +2685,7 @@ require_no_leftover_swarm_state() {
   docker_root=$(get_docker_info .DockerRootDir)
   if [[ -s "${docker_root}/swarm/docker-state.json" ]]; then
     die 75 "Docker reports no Swarm, but ${docker_root}/swarm still has the files of a Swarm" \
-      "systemctl restart docker, then run this script again. If Docker still reports no Swarm, rename ${docker_root}/swarm. This script then creates a new Swarm"
+      "systemctl restart docker, then run this script again. Only if Docker still reports no Swarm, rename ${docker_root}/swarm. This script then creates a new Swarm"
   fi
 }
 
@@ -3007,7 +3007,7 @@ has_stale_swarm_address() {
 # Checks that a new Swarm could run this host's Control Plane from a stack file. Phase 1 uses these checks, and so does
 # the rehearsal (the scheduled test restore of a backup).
 
-# Exits unless this machine's host name satisfies the placement constraints of the Control Plane's service.
+# Exits unless this machine's host name meets the placement constraints of its service, as far as they are known.
 # Docker shows the constraints only while the Swarm has a leader, and checking after --force-new-cluster would prolong
 # the outage. So without a leader, this exits only if it finds both of these signs of a renamed machine:
 #   - The last container had a different host name. (An innocent cause is "hostname:" in the stack file.)
@@ -3193,7 +3193,7 @@ probe_swarm_node_state() {
 # - Every other host is expected to return.
 # - A command-line option, or an answer at a prompt, changes the decision only for the hosts that it names.
 # - A decision is deleted when its host is back or has been removed, or when the recovery ends.
-# - Promotions do not wait for a permanently lost host, even with --yes. Its removal is still confirmed separately.
+# - Promotions do not wait for a permanently lost host, even with --yes. But a saved decision never confirms a removal.
 # The map is saved in the etcd key plan-recovery/incident, or in RUN_DIR/fates while this host is still restoring etcd.
 
 # Loads the operator's decisions to replace or retire lost hosts into LOST_HOST_ACTION_OF. The argument is the value of
@@ -3473,8 +3473,8 @@ jq_plan_restore() {
 
     # Returns the revision at which this host'\''s etcd lost its leader, provided that this etcd never went down.
     # Otherwise returns null, because it may have missed changes. The answer "no leader" proves that etcd stayed
-    # up, because a member that restarts without quorum does not answer at all. Once phase 1 has stopped etcd,
-    # the revision from the earlier attempt is returned, unless the data has since reached a higher revision.
+    # up, because a member that restarts without quorum does not answer on its client port. Once phase 1 has
+    # stopped etcd, the revision from the earlier attempt is returned, unless the data has since advanced.
     def leaderless_revision:
       .earlier.promotion.currentRevision as $earlier
       | if .source == "local" and (own | .reportsNoLeader and (has_flag("moved") | not)) then own.revision
@@ -3705,9 +3705,9 @@ jq_plan_restore() {
 
 # == format-effects.jq
 
-# Formats the effects of a script as a table for the confirmation prompt. Each input line has a subject (such as a host
-# or a database node), the kind of effect, and its description. A table of more than 14 rows is shortened by
-# merging rows with the same description. $all turns that off.
+# Formats the effects of a script as a table for the confirmation prompt. Each input line has a subject
+# (such as a host or a database node), the kind of effect, and its description. A table of more than 14 rows
+# is shortened by merging rows with the same description. $all turns that off.
 jq_format_effects() {
   jq '
     def in_order_by(key): to_entries | group_by(.value | key) | sort_by(.[0].key) | map(map(.value));
@@ -3867,7 +3867,7 @@ require_no_client_host_api_up() {
   serving=$(query_each_in_parallel "${CLIENTS[*]}" print_host_if_serving | paste -sd ' ')
   if [[ -n "${serving}" ]]; then
     die 78 "the API is up on ${serving}, so some cluster has quorum. Its servers are not those in this bundle's inventory" \
-      "use a current bundle. If the Control Plane on ${serving} belongs to a different cluster, stop it instead, and run this script again"
+      "use a current bundle. Stop the Control Plane on ${serving} only if it belongs to a different cluster, and then run this script again"
   fi
 }
 
@@ -3958,8 +3958,8 @@ open_archive() {
   fi
 }
 
-# Verifies a backup of any format, and exits if the backup is unusable. Writes manifest.json to the given directory and,
-# for an archive, also extracts the certificates and configuration there.
+# Verifies a backup of any format, and exits if the backup is unusable. Writes only to the given directory:
+# manifest.json and, for an archive, the certificates and configuration.
 open_backup() {
   local file="$1" directory="$2" format version ca
   require_responding_file_system "${file}" 'start the file server, or use another copy of the backup'
@@ -4583,8 +4583,8 @@ log_change() {
 
 # == failures.sh
 # Error handling. A failed query must never be mistaken for the answer "no". After such a failure, a function that
-# prints a value returns an error, and a yes/no function aborts the script. Yes/no functions check the status of every
-# command themselves, because bash disables `set -e` inside a condition.
+# prints a value returns an error, and a yes/no function aborts the script. Any function that is called from a
+# condition must check the status of every command itself, because bash disables `set -e` there.
 
 # Ends the script after a failed command, as `set -e` would. A subshell exits silently: the main shell prints the error.
 abort() {
@@ -4644,7 +4644,7 @@ has_exit_status() {
 
 # Tells a program's answer (even "not found") from a malfunction, and succeeds for an answer. The regex `no` matches the
 # failures that are answers. It is tested on the exit status, a space and the lower-case output. A system error, such as
-# a full disk, is always a malfunction, even if `no` matches too.
+# a full disk, is always a malfunction, even if `no` matches too: programs then often blame their input as well.
 has_valid_answer() {
   local no="$1" status="$2" output="$3"
   if ((status == 0)); then return 0; fi
@@ -5257,7 +5257,7 @@ read_typed_line() {
 }
 
 # Exits if another script on this machine is waiting at a prompt. The waiting script is not killed automatically,
-# because the operator may still be about to answer.
+# because a silently cut connection looks just like an operator who is still thinking.
 require_no_open_prompt() {
   local file question
   for file in /dev/shm/plan.*/question; do
@@ -5292,8 +5292,8 @@ ask_for_secret() {
 
 # == sudo.sh
 
-# Reads a message from standard input, and prints it with sudo before each command, ready for the operator to paste.
-# Error and progress lines stay unchanged, because the commands in them are not meant to be run.
+# Copies a message from standard input. If the operator used sudo, puts sudo before each command that needs root, ready
+# to paste. Error and progress lines stay unchanged, because the commands in them are not meant to be run.
 add_sudo() {
   local commands='bash [^ 0-9-]|journalctl |fuser |kill [0-9]|ss -|ssh [^ ]+ true|ip (address|route) add '
   commands+="|$(get_service_command_pattern)" || return

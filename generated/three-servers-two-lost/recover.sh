@@ -202,7 +202,7 @@ readonly -A OPTION_SYNTAX=(
   ['--promote']='NAME,NAME'
 )
 readonly -a PLAN_FLAGS=('--from' '--allow-upgrade' '--no-partition' '--hold-promotions' '--also' '--retire')
-readonly -a STEPS=( # ROLE TARGET WHEN. A TARGET of - is the recovery host. Steps that name that host are skipped
+readonly -a STEPS=( # ROLE TARGET WHEN, in order. TARGET - is the recovery host. Steps that name it are skipped
   'prepare - always'
   'restore - always'
   'rewrite - always'
@@ -490,7 +490,7 @@ may_revisit_earlier_script() {
 }
 
 # Succeeds if this host must wait for a pending script on another host. It must wait in any of these cases:
-#   The API is down, or this run has already applied a script.
+#   The API is down, this run has already applied a script, or the script is this host's own unconfirmed removal.
 #   The pending script is one of phases 1 to 4, and some server is not a voting member yet.
 #   The pending script is not a phase, this is the recovery host, and no option requests specific work. With --yes,
 #     this case applies only if the pending script brings back a host with its old disk.
@@ -1808,7 +1808,7 @@ continue_on_other_host() {
     info "The new ${host} still lacks its backups and monitoring"
   elif is_one_of "${role}" join client-clear && is_removed "${host}"; then
     machine='its new machine'
-    info "If no machine will ever replace ${host}, run on ${RECOVERY_HOST}: bash recover.sh --retire ${host}"
+    info "Only if no machine will ever replace ${host}, run on ${RECOVERY_HOST}: bash recover.sh --retire ${host}"
     if [[ "${role}" == 'join' ]]; then role='manager'; else role='worker'; fi
     info "To join the Swarm, ${host} will ask for a token. To print it, run on ${RECOVERY_HOST}: docker swarm join-token ${role}"
   elif is_listed "${host}" "${OLD_CLUSTER_HOSTS}"; then
@@ -1880,7 +1880,7 @@ advise_on_absent_host() {
   else
     given=$(get_removal_options)
     if [[ "${given}" == *--replace* ]]; then given+=",${host}"; else given+=" --replace ${host}"; fi
-    info "If you are sure that the disk of ${host} is lost for good, run on ${RECOVERY_HOST}: bash recover.sh${given}"
+    info "Only if the disk of ${host} is lost for good, run on ${RECOVERY_HOST}: bash recover.sh${given}"
   fi
 }
 
@@ -2309,7 +2309,7 @@ list_missing_files() {
 # Each script saves the known moves in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
 
 # Updates the address variables of hosts whose IP address has changed. Reads the file plan-recovery/addresses, and then
-# the options --moved and --address, which override it. The arguments are the data directories that may have that file.
+# the options --moved and --address, which override it. The file comes from the first given data directory that has it.
 load_new_addresses() {
   local directory host former address move
   local moves="${OPTIONS[--moved]:-}"
@@ -2705,8 +2705,8 @@ ask_about_lost_host() {
   echo "${host}=${decision}"
 }
 
-# Asks whether a network partition can be ruled out. Every run asks again, because someone may have started the other
-# servers since the last answer.
+# Asks whether a network partition can be ruled out. Only a typed no rules it out. Every run asks again, because the
+# other servers may have run since the last answer.
 ask_about_partition() {
   local typed flag='--hold-promotions'
   info "Could the other servers have kept running after ${HOST} lost contact with them?"
@@ -2729,7 +2729,7 @@ ask_about_partition() {
 # == restore-plan.sh
 # The restore plan lists everything that phases 1 to 4 will do. check.sh writes it, and phase 1 stores it in RUN_DIR.
 
-# Exits unless the file named by --save-plan can be written. An existing file must be empty or an earlier restore plan.
+# Exits unless any file named by --save-plan can be created, is empty, or is an earlier restore plan.
 require_writable_plan_file() {
   local file="${OPTIONS['--save-plan']:-}"
   if [[ -z "${file}" ]]; then
@@ -2833,7 +2833,7 @@ load_credentials() {
 # == members.sh
 
 # Calls one of etcd's HTTP endpoints. These work without quorum, because they need only a client certificate. etcdctl
-# does not, because it must log in, and a login needs quorum.
+# fails without quorum, because it must log in, and a login needs quorum.
 etcd_http_request() {
   local seconds="$1"
   http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
@@ -3230,7 +3230,7 @@ jq_decode_records() {
 #   5   whether the re-add script has to restore anything that a removed host had: yes, maybe or no
 #   6   the ID of the latest recovery
 #   7   the value of the key plan-recovery/incident, which says how far that recovery has come
-#   8   HOST=STATE for each server, where STATE says whether it has its backup timers: see save_timer_state
+#   8   HOST=STATE for each server whose backup timers have a recorded state: see save_timer_state
 jq_summarize_records() {
   jq '
     def includes_registered_host: any(.[]; IN($registered / "\n" | .[]));
@@ -3322,7 +3322,7 @@ has_backup_timer() { [[ -e "/etc/systemd/system/plan-${CLUSTER}-${HOST}-snapshot
 
 # Succeeds if this server should have backup and monitoring timers, but still lacks them. The argument `state` is the
 # value of the etcd key plan-recovery/set-up/HOST. A recovery host on a new machine lacks the timers although its state
-# is `installed`. Only the removal of a host sets `pending`, and the recovery host is never removed.
+# is `installed`. That host was restored from a backup, so no removal has set its state to `pending`.
 is_missing_timers() {
   local state="$1"
   [[ "${state}" == 'pending' ]] || { [[ "${state}" == 'installed' ]] && ! has_backup_timer; }
@@ -3388,7 +3388,7 @@ probe_quorum_of_running_voters() {
 # A stage leaves several marker files, and any one of them is enough. Deleting one by accident therefore does not make a
 # script repeat the stage. The file names that earlier releases used count too.
 
-# Succeeds if a recovery's directory shows that any of the given jobs has finished. A job is a script, such as `verify`.
+# Succeeds if a recovery's directory shows that any of the given jobs (scripts, like `verify`) finished for this host.
 has_finished_job() {
   local directory="$1" job
   for job in "${@:2}"; do
@@ -3528,7 +3528,7 @@ require_swarm_node_up() {
 # - Every other host is expected to return.
 # - A command-line option, or an answer at a prompt, changes the decision only for the hosts that it names.
 # - A decision is deleted when its host is back or has been removed, or when the recovery ends.
-# - Promotions do not wait for a permanently lost host, even with --yes. Its removal is still confirmed separately.
+# - Promotions do not wait for a permanently lost host, even with --yes. But a saved decision never confirms a removal.
 # The map is saved in the etcd key plan-recovery/incident, or in RUN_DIR/fates while this host is still restoring etcd.
 
 # Loads the operator's decisions to replace or retire lost hosts into LOST_HOST_ACTION_OF. The argument is the value of
@@ -3960,7 +3960,7 @@ list_voting_members() {
 #
 # Problem: the restored etcd cannot tell which instance of a held node has the newest commits.
 # Rule: the scripts query the instances, and promote one that has every other instance's latest commits. If an instance
-# cannot be queried, the node stays held. The operator can choose to go on without that instance. The scripts also go on
+# cannot be compared, the node stays held. The operator can choose to go on without that instance. The scripts also go on
 # if its host is fenced and a surviving instance had caught up.
 # Reason: Patroni rewinds every other instance to follow the new primary, which discards any commits that only those
 # instances have. So an instance that is left out is quarantined before the promotion.
@@ -4182,8 +4182,8 @@ jq_plan_restore() {
 
     # Returns the revision at which this host'\''s etcd lost its leader, provided that this etcd never went down.
     # Otherwise returns null, because it may have missed changes. The answer "no leader" proves that etcd stayed
-    # up, because a member that restarts without quorum does not answer at all. Once phase 1 has stopped etcd,
-    # the revision from the earlier attempt is returned, unless the data has since reached a higher revision.
+    # up, because a member that restarts without quorum does not answer on its client port. Once phase 1 has
+    # stopped etcd, the revision from the earlier attempt is returned, unless the data has since advanced.
     def leaderless_revision:
       .earlier.promotion.currentRevision as $earlier
       | if .source == "local" and (own | .reportsNoLeader and (has_flag("moved") | not)) then own.revision
@@ -4412,9 +4412,9 @@ jq_plan_restore() {
 
 # == format-effects.jq
 
-# Formats the effects of a script as a table for the confirmation prompt. Each input line has a subject (such as a host
-# or a database node), the kind of effect, and its description. A table of more than 14 rows is shortened by
-# merging rows with the same description. $all turns that off.
+# Formats the effects of a script as a table for the confirmation prompt. Each input line has a subject
+# (such as a host or a database node), the kind of effect, and its description. A table of more than 14 rows
+# is shortened by merging rows with the same description. $all turns that off.
 jq_format_effects() {
   jq '
     def in_order_by(key): to_entries | group_by(.value | key) | sort_by(.[0].key) | map(map(.value));
@@ -4505,8 +4505,8 @@ record_events() {
 
 # == failures.sh
 # Error handling. A failed query must never be mistaken for the answer "no". After such a failure, a function that
-# prints a value returns an error, and a yes/no function aborts the script. Yes/no functions check the status of every
-# command themselves, because bash disables `set -e` inside a condition.
+# prints a value returns an error, and a yes/no function aborts the script. Any function that is called from a
+# condition must check the status of every command itself, because bash disables `set -e` there.
 
 # Ends the script after a failed command, as `set -e` would. A subshell exits silently: the main shell prints the error.
 abort() {
@@ -4575,7 +4575,7 @@ has_exit_status() {
 
 # Tells a program's answer (even "not found") from a malfunction, and succeeds for an answer. The regex `no` matches the
 # failures that are answers. It is tested on the exit status, a space and the lower-case output. A system error, such as
-# a full disk, is always a malfunction, even if `no` matches too.
+# a full disk, is always a malfunction, even if `no` matches too: programs then often blame their input as well.
 has_valid_answer() {
   local no="$1" status="$2" output="$3"
   if ((status == 0)); then return 0; fi
@@ -5120,8 +5120,8 @@ ask_for_secret() {
 
 # == sudo.sh
 
-# Reads a message from standard input, and prints it with sudo before each command, ready for the operator to paste.
-# Error and progress lines stay unchanged, because the commands in them are not meant to be run.
+# Copies a message from standard input. If the operator used sudo, puts sudo before each command that needs root, ready
+# to paste. Error and progress lines stay unchanged, because the commands in them are not meant to be run.
 add_sudo() {
   local commands='bash [^ 0-9-]|journalctl |fuser |kill [0-9]|ss -|ssh [^ ]+ true|ip (address|route) add '
   commands+="|$(get_service_command_pattern)" || return

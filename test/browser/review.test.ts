@@ -110,7 +110,12 @@ test.each([
       .locator('a')
       .evaluateAll((links) => links.map((link) => link.getAttribute('href')));
     const ids = await page.locator('[id]').evaluateAll((all) => all.map(({ id }) => `#${id}`));
-    const places = new Set([...ids, ...three.map(({ path }) => path)]);
+    const sections = three
+      .filter(({ path }) => /^manual\/.*\.html$/u.test(path))
+      .flatMap(({ path, text }) =>
+        [...text.matchAll(/ id="(.*?)"/gu)].map(([, id]) => `${path}#${id}`),
+      );
+    const places = new Set([...ids, ...sections, ...three.map(({ path }) => path)]);
     expect(targets.length).toBeGreaterThan(count);
     expect(targets.filter((target) => !places.has(target ?? ''))).toEqual([]);
   },

@@ -642,7 +642,7 @@ get_bundle_digest() {
 # A stage leaves several marker files, and any one of them is enough. Deleting one by accident therefore does not make a
 # script repeat the stage. The file names that earlier releases used count too.
 
-# Succeeds if a recovery's directory shows that any of the given jobs has finished. A job is a script, such as `verify`.
+# Succeeds if a recovery's directory shows that any of the given jobs (scripts, like `verify`) finished for this host.
 has_finished_job() {
   local directory="$1" job
   for job in "${@:2}"; do
@@ -816,8 +816,8 @@ has_any_file() {
 
 # == failures.sh
 # Error handling. A failed query must never be mistaken for the answer "no". After such a failure, a function that
-# prints a value returns an error, and a yes/no function aborts the script. Yes/no functions check the status of every
-# command themselves, because bash disables `set -e` inside a condition.
+# prints a value returns an error, and a yes/no function aborts the script. Any function that is called from a
+# condition must check the status of every command itself, because bash disables `set -e` there.
 
 # Succeeds if an exit status is one that `die` uses (64 to 78), which means that the error has already been printed.
 is_die_exit_status() {
@@ -1013,8 +1013,8 @@ report_error() {
 
 # == sudo.sh
 
-# Reads a message from standard input, and prints it with sudo before each command, ready for the operator to paste.
-# Error and progress lines stay unchanged, because the commands in them are not meant to be run.
+# Copies a message from standard input. If the operator used sudo, puts sudo before each command that needs root, ready
+# to paste. Error and progress lines stay unchanged, because the commands in them are not meant to be run.
 add_sudo() {
   local commands='bash [^ 0-9-]|journalctl |fuser |kill [0-9]|ss -|ssh [^ ]+ true|ip (address|route) add '
   commands+="|$(get_service_command_pattern)" || return

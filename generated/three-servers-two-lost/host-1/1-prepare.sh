@@ -1011,7 +1011,7 @@ require_etcd_error_about_data() {
       'check free -m, df and ulimit -a, then run this script again. This does not mean that the data is damaged'
   elif is_permission_or_io_error "${failure}" || [[ ! "${failure,,}" =~ ${files}|${damage} ]]; then
     die 75 "the temporary etcd failed: ${failure}" \
-      'correct the cause, then run this script again. If the error is about damaged data, see damaged-data.md'
+      'correct the cause, then run this script again. Only if the error is about damaged data, see damaged-data.md'
   fi
 }
 
@@ -1224,8 +1224,8 @@ is_recovery_dir_current() {
   has_marker_file id && [[ "$(<"${RUN_DIR}/id")" == "${RECOVERY_ID}" ]] && ! is_recovery_abandoned
 }
 
-# Creates RUN_DIR for the recovery RECOVERY_ID, unless it already exists. Marks all earlier recoveries on this host as
-# superseded, so that they can no longer be resumed or rolled back.
+# Creates RUN_DIR for the recovery RECOVERY_ID, unless it already belongs to that recovery. Marks all earlier recoveries
+# on this host as superseded, so that they can no longer be resumed or rolled back.
 create_recovery_dir() {
   local directory suffix
   if is_recovery_dir_current; then return; fi
@@ -1247,7 +1247,7 @@ create_recovery_dir() {
 # == members.sh
 
 # Calls one of etcd's HTTP endpoints. These work without quorum, because they need only a client certificate. etcdctl
-# does not, because it must log in, and a login needs quorum.
+# fails without quorum, because it must log in, and a login needs quorum.
 etcd_http_request() {
   local seconds="$1"
   http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
@@ -1468,8 +1468,8 @@ stop_database_containers() {
   query_each_in_parallel "${containers}" stop_database_container
 }
 
-# Stops the Postgres in one container, and then kills the container. Waits only briefly, because the other databases are
-# down meanwhile. If Postgres has not stopped by then, the container is left for Docker to stop.
+# Stops the Postgres in one container. Kills the container only if Postgres is known to have stopped, and otherwise
+# leaves it for Docker to stop. Waits only briefly, because the other databases are down meanwhile.
 # If a fast shutdown takes over 1 s, this switches to an immediate shutdown, but only where the next start stays cheap:
 #   - on a replica, which can hang looking up its lost primary. It just replays the WAL since its last restartpoint
 #   - on a primary that has written its shutdown checkpoint, and can hang archiving WAL. It has no WAL to replay
@@ -1652,7 +1652,7 @@ load_restore_plan() {
   fi
 }
 
-# Exits unless the file named by --save-plan can be written. An existing file must be empty or an earlier restore plan.
+# Exits unless any file named by --save-plan can be created, is empty, or is an earlier restore plan.
 require_writable_plan_file() {
   local file="${OPTIONS['--save-plan']:-}"
   if [[ -z "${file}" ]]; then
@@ -1725,7 +1725,7 @@ use_bundle_id_of_current_recovery() {
 # A stage leaves several marker files, and any one of them is enough. Deleting one by accident therefore does not make a
 # script repeat the stage. The file names that earlier releases used count too.
 
-# Succeeds if a recovery's directory shows that any of the given jobs has finished. A job is a script, such as `verify`.
+# Succeeds if a recovery's directory shows that any of the given jobs (scripts, like `verify`) finished for this host.
 has_finished_job() {
   local directory="$1" job
   for job in "${@:2}"; do
@@ -2013,7 +2013,7 @@ load_credentials() {
 # == new-addresses.sh
 
 # Updates the address variables of hosts whose IP address has changed. Reads the file plan-recovery/addresses, and then
-# the options --moved and --address, which override it. The arguments are the data directories that may have that file.
+# the options --moved and --address, which override it. The file comes from the first given data directory that has it.
 load_new_addresses() {
   local directory host former address move
   local moves="${OPTIONS[--moved]:-}"
@@ -2298,8 +2298,8 @@ report_data_loss() {
 
 # == failures.sh
 # Error handling. A failed query must never be mistaken for the answer "no". After such a failure, a function that
-# prints a value returns an error, and a yes/no function aborts the script. Yes/no functions check the status of every
-# command themselves, because bash disables `set -e` inside a condition.
+# prints a value returns an error, and a yes/no function aborts the script. Any function that is called from a
+# condition must check the status of every command itself, because bash disables `set -e` there.
 
 # Ends the script after a failed command, as `set -e` would. A subshell exits silently: the main shell prints the error.
 abort() {
@@ -2352,7 +2352,7 @@ has_exit_status() {
 
 # Tells a program's answer (even "not found") from a malfunction, and succeeds for an answer. The regex `no` matches the
 # failures that are answers. It is tested on the exit status, a space and the lower-case output. A system error, such as
-# a full disk, is always a malfunction, even if `no` matches too.
+# a full disk, is always a malfunction, even if `no` matches too: programs then often blame their input as well.
 has_valid_answer() {
   local no="$1" status="$2" output="$3"
   if ((status == 0)); then return 0; fi
@@ -2895,7 +2895,7 @@ read_typed_line() {
 }
 
 # Exits if another script on this machine is waiting at a prompt. The waiting script is not killed automatically,
-# because the operator may still be about to answer.
+# because a silently cut connection looks just like an operator who is still thinking.
 require_no_open_prompt() {
   local file question
   for file in /dev/shm/plan.*/question; do
@@ -2927,8 +2927,8 @@ is_answer_no() {
 
 # == sudo.sh
 
-# Reads a message from standard input, and prints it with sudo before each command, ready for the operator to paste.
-# Error and progress lines stay unchanged, because the commands in them are not meant to be run.
+# Copies a message from standard input. If the operator used sudo, puts sudo before each command that needs root, ready
+# to paste. Error and progress lines stay unchanged, because the commands in them are not meant to be run.
 add_sudo() {
   local commands='bash [^ 0-9-]|journalctl |fuser |kill [0-9]|ss -|ssh [^ ]+ true|ip (address|route) add '
   commands+="|$(get_service_command_pattern)" || return

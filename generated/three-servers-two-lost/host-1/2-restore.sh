@@ -393,7 +393,7 @@ require_matching_recovery_number() {
 # A stage leaves several marker files, and any one of them is enough. Deleting one by accident therefore does not make a
 # script repeat the stage. The file names that earlier releases used count too.
 
-# Succeeds if a recovery's directory shows that any of the given jobs has finished. A job is a script, such as `verify`.
+# Succeeds if a recovery's directory shows that any of the given jobs (scripts, like `verify`) finished for this host.
 has_finished_job() {
   local directory="$1" job
   for job in "${@:2}"; do
@@ -809,8 +809,8 @@ record_old_cluster_leader() {
   run write_file plan-recovery/leader-seen <<<"${revision}"
 }
 
-# Succeeds if the old cluster has gone on without this host, so that this host's etcd data may be out of date. The
-# evidence is the marker file of record_old_cluster_leader. It counts only until this host's revision has risen.
+# Succeeds if the restore plan treats this host's etcd data as current, although the old cluster has gone on without it.
+# The evidence is the marker file of record_old_cluster_leader. It counts only until this host's revision has risen.
 has_seen_old_cluster_leader() {
   [[ -n "${RESTORE[currentRevision]:-}" && -e plan-recovery/leader-seen ]] \
     && ((RESTORE[currentRevision] <= $(<plan-recovery/leader-seen)))
@@ -882,7 +882,7 @@ jq_read_restore_plan() {
 # == new-addresses.sh
 
 # Updates the address variables of hosts whose IP address has changed. Reads the file plan-recovery/addresses, and then
-# the options --moved and --address, which override it. The arguments are the data directories that may have that file.
+# the options --moved and --address, which override it. The file comes from the first given data directory that has it.
 load_new_addresses() {
   local directory host former address move
   local moves="${OPTIONS[--moved]:-}"
@@ -1245,7 +1245,7 @@ require_no_etcd_at_old_addresses() {
   listening=$(get_listening_endpoints "${seconds}" "${!host_at[@]}")
   if [[ -n "${listening}" ]]; then
     host="${host_at["${listening%%$'\n'*}"]}" former="${FORMER_ADDRESS_OF["${host}"]}"
-    fix="power that machine off, then run this script again. If that machine is not part of this cluster, leave it on, and run: ip route add unreachable ${former}"
+    fix="power that machine off, then run this script again. Only if that machine is not part of this cluster, leave it on, and run: ip route add unreachable ${former}"
     if [[ "${host}" == "${HOST}" ]]; then
       fix="first check that this address belongs to another machine. $(print_nat_advice "${former}"), and leave out --address. Otherwise ${fix}"
     fi
@@ -1262,7 +1262,7 @@ require_no_etcd_at_old_addresses() {
 # == members.sh
 
 # Calls one of etcd's HTTP endpoints. These work without quorum, because they need only a client certificate. etcdctl
-# does not, because it must log in, and a login needs quorum.
+# fails without quorum, because it must log in, and a login needs quorum.
 etcd_http_request() {
   local seconds="$1"
   http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
@@ -1667,8 +1667,8 @@ log_change() {
 
 # == failures.sh
 # Error handling. A failed query must never be mistaken for the answer "no". After such a failure, a function that
-# prints a value returns an error, and a yes/no function aborts the script. Yes/no functions check the status of every
-# command themselves, because bash disables `set -e` inside a condition.
+# prints a value returns an error, and a yes/no function aborts the script. Any function that is called from a
+# condition must check the status of every command itself, because bash disables `set -e` there.
 
 # Ends the script after a failed command, as `set -e` would. A subshell exits silently: the main shell prints the error.
 abort() {
@@ -1721,7 +1721,7 @@ has_exit_status() {
 
 # Tells a program's answer (even "not found") from a malfunction, and succeeds for an answer. The regex `no` matches the
 # failures that are answers. It is tested on the exit status, a space and the lower-case output. A system error, such as
-# a full disk, is always a malfunction, even if `no` matches too.
+# a full disk, is always a malfunction, even if `no` matches too: programs then often blame their input as well.
 has_valid_answer() {
   local no="$1" status="$2" output="$3"
   if ((status == 0)); then return 0; fi
@@ -2239,7 +2239,7 @@ freeze_process_tree() {
 # == prompts.sh
 
 # Exits if another script on this machine is waiting at a prompt. The waiting script is not killed automatically,
-# because the operator may still be about to answer.
+# because a silently cut connection looks just like an operator who is still thinking.
 require_no_open_prompt() {
   local file question
   for file in /dev/shm/plan.*/question; do
@@ -2255,8 +2255,8 @@ require_no_open_prompt() {
 
 # == sudo.sh
 
-# Reads a message from standard input, and prints it with sudo before each command, ready for the operator to paste.
-# Error and progress lines stay unchanged, because the commands in them are not meant to be run.
+# Copies a message from standard input. If the operator used sudo, puts sudo before each command that needs root, ready
+# to paste. Error and progress lines stay unchanged, because the commands in them are not meant to be run.
 add_sudo() {
   local commands='bash [^ 0-9-]|journalctl |fuser |kill [0-9]|ss -|ssh [^ ]+ true|ip (address|route) add '
   commands+="|$(get_service_command_pattern)" || return

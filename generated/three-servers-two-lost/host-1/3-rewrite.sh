@@ -40,7 +40,7 @@
 #       etcdctl put plan-recovery/quarantine/<instance> ...  @quarantine_instance:13
 #       etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  @quarantine_instance:15
 #   invalidate_auth_tokens:  [if a database or a client host may have kept running]
-#       etcd --data-dir etcd ... --auth-token ...  (temporary, with clients on all interfaces)  @invalidate_auth_tokens:8
+#       etcd --data-dir etcd ... --auth-token ...  (temporary, with clients on all interfaces)  @invalidate_auth_tokens:9
 #   stop_restored_etcd:
 #       {chown,chmod,chcon} ... etcd  (gives the restored data its owner and permissions)  @set_restored_data_owner:7
 #   ONLY ON RARER PATHS
@@ -179,6 +179,7 @@ start_restored_etcd() {
 # An old auth token contains a raft index that the restored etcd may not reach for months. etcd does not reject such a
 # token, but waits for that index. With JWT authentication, etcd rejects the old tokens at once.
 # So this function briefly runs etcd with JWT authentication, on all interfaces, where the clients can reach it.
+# The Control Plane's own etcd listens on all interfaces too.
 invalidate_auth_tokens() {
   stop_temporary_etcd
   head -c 64 /dev/urandom >"${SCRATCH}/jwt.key"
@@ -633,8 +634,8 @@ jq_decode_records() {
 #   leader        the name in Patroni's leader key, or null
 #   timeline      the highest timeline that Patroni knows of
 #   position      the last WAL position that a primary published
-#   synchronous   with synchronous_mode, the instances that are sure to have every acknowledged commit. In quorum mode,
-#                 any one standby may lack a commit, so only the primary is listed
+#   synchronous   with synchronous_mode, the instances that are sure to have every acknowledged commit. If a
+#                 commit needs only some of the standbys (quorum mode), only the primary is sure to have it
 #   instances     the node's instances. `is_registered` means that an instance has a Patroni member key, and so could
 #                 become the leader
 jq_list_replicated_nodes() {
@@ -873,7 +874,7 @@ require_matching_recovery_number() {
 # A stage leaves several marker files, and any one of them is enough. Deleting one by accident therefore does not make a
 # script repeat the stage. The file names that earlier releases used count too.
 
-# Succeeds if a recovery's directory shows that any of the given jobs has finished. A job is a script, such as `verify`.
+# Succeeds if a recovery's directory shows that any of the given jobs (scripts, like `verify`) finished for this host.
 has_finished_job() {
   local directory="$1" job
   for job in "${@:2}"; do
@@ -1289,8 +1290,8 @@ record_old_cluster_leader() {
   run write_file plan-recovery/leader-seen <<<"${revision}"
 }
 
-# Succeeds if the old cluster has gone on without this host, so that this host's etcd data may be out of date. The
-# evidence is the marker file of record_old_cluster_leader. It counts only until this host's revision has risen.
+# Succeeds if the restore plan treats this host's etcd data as current, although the old cluster has gone on without it.
+# The evidence is the marker file of record_old_cluster_leader. It counts only until this host's revision has risen.
 has_seen_old_cluster_leader() {
   [[ -n "${RESTORE[currentRevision]:-}" && -e plan-recovery/leader-seen ]] \
     && ((RESTORE[currentRevision] <= $(<plan-recovery/leader-seen)))
@@ -1367,7 +1368,7 @@ jq_read_restore_plan() {
 # == new-addresses.sh
 
 # Updates the address variables of hosts whose IP address has changed. Reads the file plan-recovery/addresses, and then
-# the options --moved and --address, which override it. The arguments are the data directories that may have that file.
+# the options --moved and --address, which override it. The file comes from the first given data directory that has it.
 load_new_addresses() {
   local directory host former address move
   local moves="${OPTIONS[--moved]:-}"
@@ -1730,7 +1731,7 @@ require_no_etcd_at_old_addresses() {
   listening=$(get_listening_endpoints "${seconds}" "${!host_at[@]}")
   if [[ -n "${listening}" ]]; then
     host="${host_at["${listening%%$'\n'*}"]}" former="${FORMER_ADDRESS_OF["${host}"]}"
-    fix="power that machine off, then run this script again. If that machine is not part of this cluster, leave it on, and run: ip route add unreachable ${former}"
+    fix="power that machine off, then run this script again. Only if that machine is not part of this cluster, leave it on, and run: ip route add unreachable ${former}"
     if [[ "${host}" == "${HOST}" ]]; then
       fix="first check that this address belongs to another machine. $(print_nat_advice "${former}"), and leave out --address. Otherwise ${fix}"
     fi
@@ -1743,7 +1744,7 @@ require_no_etcd_at_old_addresses() {
 # == members.sh
 
 # Calls one of etcd's HTTP endpoints. These work without quorum, because they need only a client certificate. etcdctl
-# does not, because it must log in, and a login needs quorum.
+# fails without quorum, because it must log in, and a login needs quorum.
 etcd_http_request() {
   local seconds="$1"
   http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
@@ -2136,8 +2137,8 @@ log_change() {
 
 # == failures.sh
 # Error handling. A failed query must never be mistaken for the answer "no". After such a failure, a function that
-# prints a value returns an error, and a yes/no function aborts the script. Yes/no functions check the status of every
-# command themselves, because bash disables `set -e` inside a condition.
+# prints a value returns an error, and a yes/no function aborts the script. Any function that is called from a
+# condition must check the status of every command itself, because bash disables `set -e` there.
 
 # Ends the script after a failed command, as `set -e` would. A subshell exits silently: the main shell prints the error.
 abort() {
@@ -2197,7 +2198,7 @@ has_exit_status() {
 
 # Tells a program's answer (even "not found") from a malfunction, and succeeds for an answer. The regex `no` matches the
 # failures that are answers. It is tested on the exit status, a space and the lower-case output. A system error, such as
-# a full disk, is always a malfunction, even if `no` matches too.
+# a full disk, is always a malfunction, even if `no` matches too: programs then often blame their input as well.
 has_valid_answer() {
   local no="$1" status="$2" output="$3"
   if ((status == 0)); then return 0; fi
@@ -2734,7 +2735,7 @@ freeze_process_tree() {
 # == prompts.sh
 
 # Exits if another script on this machine is waiting at a prompt. The waiting script is not killed automatically,
-# because the operator may still be about to answer.
+# because a silently cut connection looks just like an operator who is still thinking.
 require_no_open_prompt() {
   local file question
   for file in /dev/shm/plan.*/question; do
@@ -2750,8 +2751,8 @@ require_no_open_prompt() {
 
 # == sudo.sh
 
-# Reads a message from standard input, and prints it with sudo before each command, ready for the operator to paste.
-# Error and progress lines stay unchanged, because the commands in them are not meant to be run.
+# Copies a message from standard input. If the operator used sudo, puts sudo before each command that needs root, ready
+# to paste. Error and progress lines stay unchanged, because the commands in them are not meant to be run.
 add_sudo() {
   local commands='bash [^ 0-9-]|journalctl |fuser |kill [0-9]|ss -|ssh [^ ]+ true|ip (address|route) add '
   commands+="|$(get_service_command_pattern)" || return

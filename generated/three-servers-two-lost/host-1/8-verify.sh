@@ -270,7 +270,7 @@ describe_effects() {
 }
 
 # Schedules a restart of this host's Control Plane, by adding the host to RESTARTS. A restart makes Patroni reload an
-# outdated list of etcd members. It is scheduled only if should_restart_for_patroni finds that quicker than waiting.
+# outdated list of etcd members. It is scheduled only if that is safe and quicker than waiting.
 schedule_restart_if_patroni_needs_it() {
   local policy='rolling'
   if [[ "${policy}" == 'none' ]] || is_one_of "${HOST}" "${RESTARTS[@]}"; then return 0; fi
@@ -301,8 +301,8 @@ is_verified_without_pending_steps() {
   [[ -z "${INCIDENT}" ]] || is_cluster_verified "${INCIDENT}" # earlier releases saved no status in etcd
 }
 
-# Exits unless verification has something left to do. Checks the databases again to find out. Something is left if the
-# result differs from the saved one, if a restart is needed, or if rows have to be compared.
+# Exits unless checking the databases again finds something to do, such as a new result to save, a Spock worker to
+# restart, or rows to compare.
 exit_if_verification_is_current() {
   local verdict
   REPORTS=$(assess_databases)
@@ -341,7 +341,7 @@ require_servers_rejoined() {
     if ! is_registered "${host}"; then
       removed+="${removed:+, }${host}"
     elif is_one_of "${host}" "${SERVERS[@]}" && ! is_one_of "${host}" "${VOTERS[@]}"; then
-      offer=$(print_host_removal_advice "${host}" ". If you are sure that its disk is lost for good, run here: bash recover.sh --replace ${host}")
+      offer=$(print_host_removal_advice "${host}" ". Only if you are sure that its disk is lost for good, run here: bash recover.sh --replace ${host}")
       die 78 "${host} has not rejoined" "on ${host}, run bash recover.sh${offer}"
     fi
   done
@@ -363,8 +363,9 @@ require_healthy_hosts() {
   wait_for_healthy_hosts "${registered[@]}"
 }
 
-# Marks the recovery as finished, by removing this host's in-progress label. If phase 1 has created a new Swarm, also
-# recreates any missing database services. On systemd, also saves the incident's start time in etcd for the other hosts.
+# Marks the recovery as finished. On Swarm, removes every node's in-progress label, and recreates any missing database
+# services if phase 1 has created a new Swarm. On systemd, deletes the in-progress file, and saves the incident's start
+# time in etcd for the other hosts.
 finish_recovery() {
   clear_recovery_in_progress
   # Rarely: phase 1 has created a new Swarm
@@ -1627,7 +1628,7 @@ print_first_unhealthy_status() { awk '$0 != "healthy" && first == "" { first = $
 # Each script saves the known moves in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
 
 # Updates the address variables of hosts whose IP address has changed. Reads the file plan-recovery/addresses, and then
-# the options --moved and --address, which override it. The arguments are the data directories that may have that file.
+# the options --moved and --address, which override it. The file comes from the first given data directory that has it.
 load_new_addresses() {
   local directory host former address move
   local moves="${OPTIONS[--moved]:-}"
@@ -1802,7 +1803,7 @@ require_healthy_voters() {
 # == members.sh
 
 # Calls one of etcd's HTTP endpoints. These work without quorum, because they need only a client certificate. etcdctl
-# does not, because it must log in, and a login needs quorum.
+# fails without quorum, because it must log in, and a login needs quorum.
 etcd_http_request() {
   local seconds="$1"
   http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
@@ -2138,7 +2139,7 @@ require_no_etcd_at_old_addresses() {
   listening=$(get_listening_endpoints "${seconds}" "${!host_at[@]}")
   if [[ -n "${listening}" ]]; then
     host="${host_at["${listening%%$'\n'*}"]}" former="${FORMER_ADDRESS_OF["${host}"]}"
-    fix="power that machine off, then run this script again. If that machine is not part of this cluster, leave it on, and run: ip route add unreachable ${former}"
+    fix="power that machine off, then run this script again. Only if that machine is not part of this cluster, leave it on, and run: ip route add unreachable ${former}"
     if [[ "${host}" == "${HOST}" ]]; then
       fix="first check that this address belongs to another machine. $(print_nat_advice "${former}"), and leave out --address. Otherwise ${fix}"
     fi
@@ -2326,7 +2327,7 @@ probe_overlay_networking() {
 # A stage leaves several marker files, and any one of them is enough. Deleting one by accident therefore does not make a
 # script repeat the stage. The file names that earlier releases used count too.
 
-# Succeeds if a recovery's directory shows that any of the given jobs has finished. A job is a script, such as `verify`.
+# Succeeds if a recovery's directory shows that any of the given jobs (scripts, like `verify`) finished for this host.
 has_finished_job() {
   local directory="$1" job
   for job in "${@:2}"; do
@@ -2421,7 +2422,7 @@ has_started_restored_cluster() { has_recovery_stage started finished; }
 # == restart.sh
 
 # Sets RESTARTS to the hosts whose Control Plane still needs a restart, with this host last. A server that still has its
-# start guard is always selected, because Swarm needs a restart to remove the guard's mount. The policy adds more hosts:
+# start guard is selected under any policy, because removing the guard's mount needs a restart. The policy adds:
 #   all-at-once   every host that has not been restarted yet
 #   rolling       this host, but only if a server of the old cluster has rejoined
 # The rolling policy skips a server that has joined as a new host, because that server has never seen the old cluster.
@@ -2673,7 +2674,7 @@ get_seconds_until_members_are_known() {
 # knows only the recovery host. That matters once etcd has three members, and so could survive a failure itself.
 # Restarting a server's Control Plane makes each Patroni that is connected to its etcd fetch the current members.
 # - With three or four members, restarting the recovery host is enough. A Patroni that is connected to another server
-#   already knows two members.
+#   already knows two members, which is enough for the one failure that such a cluster survives.
 # - With five or more members, every server must have restarted, because etcd can then survive two failures.
 may_patroni_lack_members() {
   local voters="$1"
@@ -2952,7 +2953,7 @@ jq_select_facts() {
       postponed_hosts: [$removal.hosts | to_entries[] | select(.value.is_postponed).key],
       is_being_rebuilt: ($removal.closed[0] != null),
       notes: ($notes / "\n"), remote_notes: ($etcd.repairs | own), losses: [$etcd.losses | own[]],
-      verdict: ($etcd.verdicts[$id] | {run, checked, notes, findings, remarks, is_unfinished,
+      verdict: ($etcd.verdicts[$id] | {run, checked, notes, findings, remarks, is_unfinished, tables,
         choices: [.plan_id, .questions[]?.choices[]?.id | values], undecided: [.questions[]? | "\(.table) \(.rows)"]}),
       accepted_findings: [$etcd.accepted[$id] | select(.recovery == $etcd.recovery).findings[]],
       accepted_differences: (($etcd.schemas[$id] // "") / "\n"), earlier_differences: $earlier.schema_differences}' "$@"
@@ -3010,7 +3011,6 @@ get_connection_string() {
 #              that the nodes have diverged
 # The positions must be read before the sync events are sent. Otherwise a subscriber that is ahead of its
 # provider's WAL would skip an event, and still seem to have received it.
-#              the nodes have diverged
 jq_list_questions() {
   jq '
     # Merges each instance'\''s query results into the facts that verification has gathered about a database.
@@ -3919,7 +3919,7 @@ jq_assess_database() {
     # by itself, a subscriber can skip the new primary'\''s first commits. The replication positions soon hide
     # that.
     # Failovers are found from timelines: each promotion begins one, and Patroni records its leader.
-    #   The same leader as in the previous timeline: the leader has only restarted, and nothing was skipped.
+    #   The same leader as in the previous timeline: it has only restarted, and has kept its own slots.
     #   A different or unknown leader: this counts as a failover.
     # Patroni records no leader for timeline 1. That leader is the one instance that was not created as a copy.
     def list_unchecked_failovers($primaries):
@@ -4244,7 +4244,7 @@ jq_assess_database() {
       [rule("comparison-failed"; "unknown"; .comparison.mode == "apply" and (are_rows_compared | not);
         "its rows could not be compared"; "see the error above")],
       [$findings[] as $text | rule("rows-differ"; "repair"; true; $text; empty)
-        + {about: [.verdict | .choices[]?, .undecided[]?]}],
+        + {about: [.verdict | .choices[]?, .undecided[]?, .tables[]?]}],
       [rule("comparison-previewed"; "unknown"; .comparison.mode == "preview" and $reasons != [];
         "a dry run does not save the result of comparing its rows"; "see the comparison above")],
       [$reasons[] as $text | rule("not-compared"; "unknown"; are_rows_compared | not; $text; "run bash recover.sh")]
@@ -4417,7 +4417,7 @@ compare_rows_where_needed() {
     run_repair_script "${database}" "${arguments[@]}" || status=$?
     if ((status == 64)); then exit "${status}"; fi
     outcome=$(get_comparison_result "${database}" | jq -c --arg mode "${mode}" --argjson status "${status}" \
-      '{verdict: {run, notes, findings, remarks, is_unfinished,
+      '{verdict: {run, notes, findings, remarks, is_unfinished, tables,
         choices: [.plan_id, .questions[]?.choices[]?.id | values],
         undecided: [.questions[]? | "\(.table) \(.rows)"]}, comparison: {$mode, $status}}')
     report=$(jq --arg id "${database}" 'select(.id == $id or .id == null) | ., (select(.id) | {earlier_run: .verdict.run})' \
@@ -4603,7 +4603,7 @@ jq_format_database_table() {
       ($uncompared[] | "Database \(.id): \(.verdict.remarks[1:][]?)"),
       ($uncompared | map(select(.status == "ok").id) | select(. != [])
         | "There is no sign of a missed commit, so no rows were compared in this step. To compare them, run: bash recover.sh --compare \(join(","))"),
-      ($acceptable[] | "To leave \(.id) as the table describes it, you can accept these findings with: bash recover.sh --accept \(.acceptance_id)")' "$@"
+      ($acceptable[] | "Only if \(.id) is to stay as the table describes it, accept these findings with: bash recover.sh --accept \(.acceptance_id)")' "$@"
 }
 
 # == list-database-events.jq
@@ -5220,8 +5220,8 @@ log_change() {
 
 # == failures.sh
 # Error handling. A failed query must never be mistaken for the answer "no". After such a failure, a function that
-# prints a value returns an error, and a yes/no function aborts the script. Yes/no functions check the status of every
-# command themselves, because bash disables `set -e` inside a condition.
+# prints a value returns an error, and a yes/no function aborts the script. Any function that is called from a
+# condition must check the status of every command itself, because bash disables `set -e` there.
 
 # Ends the script after a failed command, as `set -e` would. A subshell exits silently: the main shell prints the error.
 abort() {
@@ -5281,7 +5281,7 @@ has_exit_status() {
 
 # Tells a program's answer (even "not found") from a malfunction, and succeeds for an answer. The regex `no` matches the
 # failures that are answers. It is tested on the exit status, a space and the lower-case output. A system error, such as
-# a full disk, is always a malfunction, even if `no` matches too.
+# a full disk, is always a malfunction, even if `no` matches too: programs then often blame their input as well.
 has_valid_answer() {
   local no="$1" status="$2" output="$3"
   if ((status == 0)); then return 0; fi
@@ -5853,7 +5853,7 @@ freeze_process_tree() {
 # == prompts.sh
 
 # Exits if another script on this machine is waiting at a prompt. The waiting script is not killed automatically,
-# because the operator may still be about to answer.
+# because a silently cut connection looks just like an operator who is still thinking.
 require_no_open_prompt() {
   local file question
   for file in /dev/shm/plan.*/question; do
@@ -5884,8 +5884,8 @@ substitute_sql_parameters() {
 
 # == sudo.sh
 
-# Reads a message from standard input, and prints it with sudo before each command, ready for the operator to paste.
-# Error and progress lines stay unchanged, because the commands in them are not meant to be run.
+# Copies a message from standard input. If the operator used sudo, puts sudo before each command that needs root, ready
+# to paste. Error and progress lines stay unchanged, because the commands in them are not meant to be run.
 add_sudo() {
   local commands='bash [^ 0-9-]|journalctl |fuser |kill [0-9]|ss -|ssh [^ ]+ true|ip (address|route) add '
   commands+="|$(get_service_command_pattern)" || return

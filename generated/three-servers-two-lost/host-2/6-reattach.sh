@@ -269,7 +269,7 @@ exit_if_already_rejoined() {
   if is_service_start_allowed && has_joined "${HOST}" "${API_URL}"; then exit_already_done; fi
 }
 
-# Exits unless this host still has the disk with which it rejoined etcd. Applies only if it is already a voting member.
+# Exits unless this host, if it is already a voting member, still has the disk with which it rejoined etcd.
 require_disk_that_joined_cluster() {
   if is_service_start_allowed || { is_recovery_dir_current && is_original_etcd_moved_aside; } \
     || has_joined "${HOST}" "${API_URL}"; then
@@ -289,7 +289,7 @@ require_reattachable_host() {
   if [[ -z "${mode}" ]]; then die 78 'a Control Plane older than 0.7 cannot reattach a host' "${REJOIN_ADVICE}"; fi
 }
 
-# Exits unless etcd can admit this server now. Only one server can join at a time, because etcd allows only one learner.
+# Exits unless this is the only server that is joining. etcd admits only one learner at a time.
 require_no_other_learner() {
   local learner
   if [[ "${MEMBERSHIP}" == 'learner' ]]; then return; fi
@@ -457,8 +457,8 @@ create_marker_file() {
 
 has_finished_phase_4() { has_finished_job "${RUN_DIR}" start; }
 
-# Creates RUN_DIR for the recovery RECOVERY_ID, unless it already exists. Marks all earlier recoveries on this host as
-# superseded, so that they can no longer be resumed or rolled back.
+# Creates RUN_DIR for the recovery RECOVERY_ID, unless it already belongs to that recovery. Marks all earlier recoveries
+# on this host as superseded, so that they can no longer be resumed or rolled back.
 create_recovery_dir() {
   local directory suffix
   if is_recovery_dir_current; then return; fi
@@ -493,7 +493,7 @@ block_service_start() { run rm -df -- "plan-recovery/joined/${RECOVERY_ID}"; }
 # - Every other host is expected to return.
 # - A command-line option, or an answer at a prompt, changes the decision only for the hosts that it names.
 # - A decision is deleted when its host is back or has been removed, or when the recovery ends.
-# - Promotions do not wait for a permanently lost host, even with --yes. Its removal is still confirmed separately.
+# - Promotions do not wait for a permanently lost host, even with --yes. But a saved decision never confirms a removal.
 # The map is saved in the etcd key plan-recovery/incident, or in RUN_DIR/fates while this host is still restoring etcd.
 
 # Loads the operator's decisions to replace or retire lost hosts into LOST_HOST_ACTION_OF. The argument is the value of
@@ -1949,7 +1949,7 @@ is_login_denied() {
 # A stage leaves several marker files, and any one of them is enough. Deleting one by accident therefore does not make a
 # script repeat the stage. The file names that earlier releases used count too.
 
-# Succeeds if a recovery's directory shows that any of the given jobs has finished. A job is a script, such as `verify`.
+# Succeeds if a recovery's directory shows that any of the given jobs (scripts, like `verify`) finished for this host.
 has_finished_job() {
   local directory="$1" job
   for job in "${@:2}"; do
@@ -2038,7 +2038,7 @@ is_recovery_abandoned() { is_recovery_in_state rolling-back rolled-back supersed
 # == new-addresses.sh
 
 # Updates the address variables of hosts whose IP address has changed. Reads the file plan-recovery/addresses, and then
-# the options --moved and --address, which override it. The arguments are the data directories that may have that file.
+# the options --moved and --address, which override it. The file comes from the first given data directory that has it.
 load_new_addresses() {
   local directory host former address move
   local moves="${OPTIONS[--moved]:-}"
@@ -2156,8 +2156,8 @@ list_address_changes() {
 
 # == relocation.sh
 
-# Exits unless this host's address is free for it to use. Only a host that has moved is checked. Another host may have
-# taken the new address, by moving there or by joining the cluster with it.
+# Exits unless this host, if it has moved, has an address that no other host uses. Another host may have taken the new
+# address, by moving there or by joining the cluster with it.
 require_new_address_unused() {
   local owner
   if ! has_moved "${HOST}"; then return 0; fi
@@ -2232,7 +2232,7 @@ select_servers_in_state() {
 # == members.sh
 
 # Calls one of etcd's HTTP endpoints. These work without quorum, because they need only a client certificate. etcdctl
-# does not, because it must log in, and a login needs quorum.
+# fails without quorum, because it must log in, and a login needs quorum.
 etcd_http_request() {
   local seconds="$1"
   http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
@@ -2464,8 +2464,8 @@ assess_swarm_membership() {
   esac
 }
 
-# Prints this machine's relation to the recovery host's Swarm: `member NODE_ID`, `foreign` (in another Swarm) or `none`.
-# If the relation is unclear, prints Docker's own state.
+# Prints this machine's relation to the recovery host's Swarm: `member NODE_ID`, `foreign` (in another Swarm, or at an
+# outdated address) or `none`. If the relation is unclear, prints Docker's own state.
 # The recovery host is recognized by its node ID, because Swarm and etcd may use different addresses. Its absence from
 # Docker's list of managers is not enough for `foreign`, because Docker may still be reconnecting.
 probe_swarm_membership() {
@@ -3763,8 +3763,8 @@ report_data_loss() {
 
 # == failures.sh
 # Error handling. A failed query must never be mistaken for the answer "no". After such a failure, a function that
-# prints a value returns an error, and a yes/no function aborts the script. Yes/no functions check the status of every
-# command themselves, because bash disables `set -e` inside a condition.
+# prints a value returns an error, and a yes/no function aborts the script. Any function that is called from a
+# condition must check the status of every command itself, because bash disables `set -e` there.
 
 # Ends the script after a failed command, as `set -e` would. A subshell exits silently: the main shell prints the error.
 abort() {
@@ -3824,7 +3824,7 @@ has_exit_status() {
 
 # Tells a program's answer (even "not found") from a malfunction, and succeeds for an answer. The regex `no` matches the
 # failures that are answers. It is tested on the exit status, a space and the lower-case output. A system error, such as
-# a full disk, is always a malfunction, even if `no` matches too.
+# a full disk, is always a malfunction, even if `no` matches too: programs then often blame their input as well.
 has_valid_answer() {
   local no="$1" status="$2" output="$3"
   if ((status == 0)); then return 0; fi
@@ -4418,7 +4418,7 @@ read_typed_line() {
 }
 
 # Exits if another script on this machine is waiting at a prompt. The waiting script is not killed automatically,
-# because the operator may still be about to answer.
+# because a silently cut connection looks just like an operator who is still thinking.
 require_no_open_prompt() {
   local file question
   for file in /dev/shm/plan.*/question; do
@@ -4453,8 +4453,8 @@ ask_for_secret() {
 
 # == sudo.sh
 
-# Reads a message from standard input, and prints it with sudo before each command, ready for the operator to paste.
-# Error and progress lines stay unchanged, because the commands in them are not meant to be run.
+# Copies a message from standard input. If the operator used sudo, puts sudo before each command that needs root, ready
+# to paste. Error and progress lines stay unchanged, because the commands in them are not meant to be run.
 add_sudo() {
   local commands='bash [^ 0-9-]|journalctl |fuser |kill [0-9]|ss -|ssh [^ ]+ true|ip (address|route) add '
   commands+="|$(get_service_command_pattern)" || return
