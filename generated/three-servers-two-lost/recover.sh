@@ -262,8 +262,8 @@ main() {
   report_old_cluster
   if is_status_only; then report_progress; fi
   warn_of_late_partition_options
-  # Run any pending promotions now, except in two cases, where phase 4 has to come first: the Swarm has lost its leader
-  # again, or --plan is applying a saved restore plan.
+  # Run any pending promotions now, unless phase 4 has to come first. It does if --plan is applying a saved restore plan.
+  # Phase 4 also comes first if the Swarm has lost its leader again.
   if [[ "${NEEDS_FORCE_NEW_CLUSTER}" == 'no' && -z "${OPTIONS[--plan]:-}" ]]; then run_pending_promotions; fi
   while true; do
     decide
@@ -2482,12 +2482,12 @@ print_host_if_at_addresses() {
 
 # Succeeds if a host's original machine is known to be up. A response from the host's address is not enough, because a
 # replacement machine may reuse that address. So this looks for something that a replacement would lack: the original
-# Swarm node, a listening etcd, or an initialized API.
+# machine's place in the orchestrator, a listening etcd, or an initialized API.
 is_old_machine_up() {
   local host="$1"
   local api_url="${API_URL_OF["${host}"]:-}" state
   is_machine_answering "${api_url}" || return
-  if describe_if_swarm_node_ready "${host}" >/dev/null || is_listening "${PEER_URL_OF["${host}"]:-}" 1.3; then
+  if describe_if_machine_ready "${host}" >/dev/null || is_listening "${PEER_URL_OF["${host}"]:-}" 1.3; then
     return 0
   fi
   is_listening "${api_url}" 1.3 || return
@@ -2976,7 +2976,7 @@ probe_api() {
 }
 
 # Reads the list of hosts from the API, or fails. Sets HOST_RECORDS (the list as JSON), REGISTERED_HOSTS (the host IDs)
-# and HOST_STATES (a line ID STATE SWARM_NODE_ID ADDRESS... for each host).
+# and HOST_STATES (a line ID STATE ORCHESTRATOR_ID ADDRESS... for each host).
 read_host_records() {
   local answer
   answer=$(api_query /v1/hosts -rc '.hosts | arrays
@@ -3056,7 +3056,7 @@ has_replacement_swarm_node() {
 
 # Succeeds if the Swarm lists a host's old node as ready, which shows that the host's original machine is up. Prints
 # that evidence as a phrase for an error message.
-describe_if_swarm_node_ready() {
+describe_if_machine_ready() {
   local host="$1"
   local state
   state=$(probe_service_node_state "${SERVICE_OF["${host}"]:-none}") || return # needs a Swarm manager with quorum
@@ -3346,7 +3346,7 @@ wait_for_local_control_plane() {
   damage=$(describe_damaged_credentials "${DATA_DIR_OF["${HOST}"]}") || abort
   [[ -z "${damage}" ]] || return
   if ! poll_until "${DEADLINE_API}" "the Control Plane of ${HOST} to start" 'serving|down' probe_local_control_plane_start; then
-    require_swarm_node_up "${SERVICE_OF["${HOST}"]}" || abort
+    require_machine_up "${SERVICE_OF["${HOST}"]}" || abort
     return 1
   fi
   [[ "${LAST_STATE}" == 'serving' ]]
@@ -3507,7 +3507,7 @@ probe_service_starting_or_down() {
 
 # Exits if the Swarm lists this machine as down, because Swarm starts no service on such a node. After a reboot, a
 # manager's node can stay down although Docker is running and the Swarm has a leader.
-require_swarm_node_up() {
+require_machine_up() {
   local service="$1"
   local state
   state=$(probe_service_node_state "${service}") || state='' # without a leader, the Swarm cannot say

@@ -363,9 +363,8 @@ require_healthy_hosts() {
   wait_for_healthy_hosts "${registered[@]}"
 }
 
-# Marks the recovery as finished. On Swarm, removes every node's in-progress label, and recreates any missing database
-# services if phase 1 has created a new Swarm. On systemd, deletes the in-progress file, and saves the incident's start
-# time in etcd for the other hosts.
+# Marks the recovery as finished, by removing the in-progress label from every Swarm node. Also recreates any missing
+# database services if phase 1 has created a new Swarm.
 finish_recovery() {
   clear_recovery_in_progress
   # Rarely: phase 1 has created a new Swarm
@@ -1264,12 +1263,12 @@ print_host_removal_advice() {
 
 # Succeeds if a host's original machine is known to be up. A response from the host's address is not enough, because a
 # replacement machine may reuse that address. So this looks for something that a replacement would lack: the original
-# Swarm node, a listening etcd, or an initialized API.
+# machine's place in the orchestrator, a listening etcd, or an initialized API.
 is_old_machine_up() {
   local host="$1"
   local api_url="${API_URL_OF["${host}"]:-}" state
   is_machine_answering "${api_url}" || return
-  if describe_if_swarm_node_ready "${host}" >/dev/null || is_listening "${PEER_URL_OF["${host}"]:-}" 1.3; then
+  if describe_if_machine_ready "${host}" >/dev/null || is_listening "${PEER_URL_OF["${host}"]:-}" 1.3; then
     return 0
   fi
   is_listening "${api_url}" 1.3 || return
@@ -1553,7 +1552,7 @@ probe_api() {
 }
 
 # Reads the list of hosts from the API, or fails. Sets HOST_RECORDS (the list as JSON), REGISTERED_HOSTS (the host IDs)
-# and HOST_STATES (a line ID STATE SWARM_NODE_ID ADDRESS... for each host).
+# and HOST_STATES (a line ID STATE ORCHESTRATOR_ID ADDRESS... for each host).
 read_host_records() {
   local answer
   answer=$(api_query /v1/hosts -rc '.hosts | arrays
@@ -2172,7 +2171,7 @@ probe_swarm_node_state() {
 
 # Succeeds if the Swarm lists a host's old node as ready, which shows that the host's original machine is up. Prints
 # that evidence as a phrase for an error message.
-describe_if_swarm_node_ready() {
+describe_if_machine_ready() {
   local host="$1"
   local state
   state=$(probe_service_node_state "${SERVICE_OF["${host}"]:-none}") || return # needs a Swarm manager with quorum

@@ -1649,7 +1649,7 @@ probe_api() {
 }
 
 # Reads the list of hosts from the API, or fails. Sets HOST_RECORDS (the list as JSON), REGISTERED_HOSTS (the host IDs)
-# and HOST_STATES (a line ID STATE SWARM_NODE_ID ADDRESS... for each host).
+# and HOST_STATES (a line ID STATE ORCHESTRATOR_ID ADDRESS... for each host).
 read_host_records() {
   local answer
   answer=$(api_query /v1/hosts -rc '.hosts | arrays

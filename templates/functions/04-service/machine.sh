@@ -104,12 +104,12 @@ print_host_removal_advice() {
 
 # Succeeds if a host's original machine is known to be up. A response from the host's address is not enough, because a
 # replacement machine may reuse that address. So this looks for something that a replacement would lack: the original
-# Swarm node, a listening etcd, or an initialized API.
+# machine's place in the orchestrator, a listening etcd, or an initialized API.
 is_old_machine_up() {
   local host="$1"
   local api_url="${API_URL_OF["${host}"]:-}" state
   is_machine_answering "${api_url}" || return
-  if describe_if_swarm_node_ready "${host}" >/dev/null || is_listening "${PEER_URL_OF["${host}"]:-}" 1.3; then
+  if describe_if_machine_ready "${host}" >/dev/null || is_listening "${PEER_URL_OF["${host}"]:-}" 1.3; then
     return 0
   fi
   is_listening "${api_url}" 1.3 || return

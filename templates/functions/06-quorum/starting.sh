@@ -11,7 +11,7 @@ wait_for_local_control_plane() {
   damage=$(describe_damaged_credentials "${DATA_DIR_OF["${HOST}"]}") || abort
   [[ -z "${damage}" ]] || return
   if ! poll_until "${DEADLINE_API}" "the Control Plane of ${HOST} to start" 'serving|down' probe_local_control_plane_start; then
-    require_swarm_node_up "${SERVICE_OF["${HOST}"]}" || abort
+    require_machine_up "${SERVICE_OF["${HOST}"]}" || abort
     return 1
   fi
   [[ "${LAST_STATE}" == 'serving' ]]

@@ -1,8 +1,8 @@
 # Tells the operator how to choose a primary among the diverged instances of a node. Reads the result of
 # decide-hold.jq, and then the results of compare-commits.jq. Recommends an instance only if it has every
 # commit that originated on the other instances. A higher timeline or WAL position is not enough, because it
-# does not imply more application commits. On Swarm, $control_host names the host from which the scripts can
-# stop any instance. On systemd, no host can do that, so $control_host is empty.
+# does not imply more application commits. $control_host names the host from which the scripts can stop any
+# instance. It is empty on systemd, where no host can do that.
 def time: if . == null then "an unknown time" else floor | todate end;
 def commits($count): "\($count) commit\(if $count == 1 then "" else "s" end)";
 # Describes when an instance diverged, and how many commits only that instance has.

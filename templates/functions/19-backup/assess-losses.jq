@@ -1,5 +1,5 @@
-# Computes how many more host failures a database, etcd or the Swarm can survive. $down lists the hosts that
-# have already failed, and $voters the voting members. Adds two fields to the input:
+# Computes how many more host failures a database, etcd or the orchestrator can survive. $down lists the
+# hosts that have already failed, and $voters the voting members. Adds two fields to the input:
 #   readOnly   the smallest set of failures that stops all writes
 #   lastCopy   the smallest set of failures that destroys the last copy of the data
 # A database stops accepting writes if it loses every instance. Without etcd, only nodes without replicas

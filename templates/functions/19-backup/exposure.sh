@@ -31,7 +31,7 @@ list_failure_impact() {
 }
 
 # Completes a row of the fault tolerance table, by adding the fewest host failures that would stop writes or lose data.
-# Reads the row as JSON. It describes etcd, the Swarm or a database.
+# Reads the row as JSON. It describes etcd, the orchestrator or a database.
 assess_tolerable_failures() {
   local down="$1" voters="$2"
   jq_assess_losses -c --argjson down "${down}" --argjson voters "${voters}"

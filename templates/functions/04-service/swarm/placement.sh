@@ -135,7 +135,7 @@ has_replacement_swarm_node() {
 
 # Succeeds if the Swarm lists a host's old node as ready, which shows that the host's original machine is up. Prints
 # that evidence as a phrase for an error message.
-describe_if_swarm_node_ready() {
+describe_if_machine_ready() {
   local host="$1"
   local state
   state=$(probe_service_node_state "${SERVICE_OF["${host}"]:-none}") || return # needs a Swarm manager with quorum

@@ -17,7 +17,7 @@ probe_service_starting_or_down() {
 
 # Exits if the Swarm lists this machine as down, because Swarm starts no service on such a node. After a reboot, a
 # manager's node can stay down although Docker is running and the Swarm has a leader.
-require_swarm_node_up() {
+require_machine_up() {
   local service="$1"
   local state
   state=$(probe_service_node_state "${service}") || state='' # without a leader, the Swarm cannot say

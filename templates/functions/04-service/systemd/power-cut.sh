@@ -1,2 +1,2 @@
-# Exits unless systemd's configuration is writable. Unlike its Swarm counterpart, this function has no clock check.
+# Exits unless systemd's configuration is writable.
 require_usable_machine() { require_writable_directory /etc/systemd/system; }

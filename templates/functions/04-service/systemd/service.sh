@@ -121,5 +121,5 @@ flag_recovery_in_progress() {
 
 clear_recovery_in_progress() { run rm -f -- plan-recovery/in-progress; }
 
-# Always fails on systemd. The Swarm version of this function succeeds if the Swarm lists a host's machine as ready.
-describe_if_swarm_node_ready() { false; }
+# Always fails, because systemd cannot tell whether another host's machine is up.
+describe_if_machine_ready() { false; }

@@ -6,5 +6,5 @@ probe_service_starting_or_down() {
   if is_one_of "${state}" active activating; then echo starting; else echo down; fi
 }
 
-# Does nothing on systemd. The Swarm version of this function exits if the Swarm lists this machine as down.
-require_swarm_node_up() { return 0; }
+# Does nothing, because systemd keeps no list in which this machine could count as down.
+require_machine_up() { return 0; }

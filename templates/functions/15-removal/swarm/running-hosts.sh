@@ -2,5 +2,5 @@
 # nothing. A replacement machine does not cause the message, because it joins as a different Swarm node.
 describe_running_old_machine() {
   local host="$1"
-  describe_if_swarm_node_ready "${host}" || true
+  describe_if_machine_ready "${host}" || true
 }

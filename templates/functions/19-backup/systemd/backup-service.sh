@@ -37,7 +37,7 @@ require_service_in_backup() {
   if [[ ! -s "${directory}/files${CONFIG_FILE}" ]]; then fail_rehearsal "does not contain ${CONFIG_FILE}"; fi
 }
 
-# Prints nothing, because systemd has no quorum to lose, unlike a Swarm.
+# Prints nothing, because systemd has no quorum to lose.
 assess_orchestrator_fault_tolerance() { :; }
 
 # Prints the output of pgbackrest info for a repository of an instance on this host, as JSON. pgBackRest's configuration
