@@ -27,7 +27,7 @@ load ../scripts/case
   build_world "${five}"
   echo ffffffffffffffffffffffffffffffff >"${WORLD}/disk/eu-1/etc/machine-id"
   refused 78 "this machine's ID is ffffffffffffffffffffffffffffffff" "${script}"
-  on_machine eu-1 -c "${output##*replacement: }"
+  on_machine eu-1 -c "${output##*replaces eu-1, run: }"
   allowed "${script}"
 }
 
