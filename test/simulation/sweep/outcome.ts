@@ -145,7 +145,8 @@ function isAddressLearnedEarly(difference: string, usual: Outcome): boolean {
 
 /** Requires that a rerun has ended where a run without a fault does. `usuals` are those endings, the usual one first. */
 export function checkRerun(rerun: Outcome, usuals: readonly [Outcome, ...Outcome[]]): void {
-  const usual = usuals.find(({ facts }) => facts.join() === rerun.facts.join()) ?? usuals[0];
+  const alike = usuals.filter(({ facts }) => facts.join() === rerun.facts.join());
+  const usual = alike.find(({ status }) => status === rerun.status) ?? alike[0] ?? usuals[0];
   const differences = listDifferences(usual.facts, rerun.facts).filter(
     (difference) => !isAddressLearnedEarly(difference, usual),
   );

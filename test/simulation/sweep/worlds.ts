@@ -100,9 +100,9 @@ const archiveIsEncoded: Variation = {
 };
 
 const savePlan = ([script]: readonly string[]) =>
-  `${script} --save-plan /root/plan.json --no-partition`;
+  `${script} --save-plan /root/restore-plan.json --no-partition`;
 const applyPlan = ([script]: readonly string[]) =>
-  `${script} --yes --plan /root/plan.json --fenced host-2,host-3`;
+  `${script} --yes --plan /root/restore-plan.json --fenced host-2,host-3`;
 const savedPlan = {
   script: /recover\.sh/u,
   change: ':',
@@ -114,7 +114,11 @@ const savedPlan = {
 const faultWhileChecking: Variation = {
   ...savedPlan,
   name: 'a plan is saved and applied',
-  editWords: (words) => `${savePlan(words)} ; test $? = 3 && bash ${applyPlan(words)}`.split(' '),
+  // Only status 3 means that a plan was saved. A rerun after phase 4 saves none, and ends with its own status.
+  editWords: (words) =>
+    `${savePlan(words)} ; saved=$? ; test $saved = 3 || exit $saved ; bash ${applyPlan(words)}`.split(
+      ' ',
+    ),
 };
 
 const faultWhileApplying: Variation = {
