@@ -36,7 +36,7 @@ const harmlessUses = [
   // `kill` is allowed only with a process ID from a variable, because a script may kill only its own processes.
   /^kill( -(\w+|-))?( -?\??)+$/u,
   /^bash -c <\/dev\/tcp\/\S+ \S+ \S+$/u,
-  /^flock (--shared --nonblock .* true|--timeout \S+ --conflict-exit-code 3 \?)$/u,
+  /^flock (--shared --nonblock .* true|--timeout \S+ --conflict-exit-code 3 [?\d])$/u,
   /^(jq|openssl|tar|\S*\?) (--)?version$/u,
   /^openssl (x509|pkey|genpkey|verify|dgst|rand) (?!.*-out )/u,
   /^date( -u| -d \S+)? \+/u,

@@ -73,6 +73,7 @@ export type Finding =
         | 'loss'
         | 'fenced'
         | 'confirmed'
+        | 'restore-plan'
         | 'split-brain';
       readonly text: string;
     };

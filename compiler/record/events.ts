@@ -50,8 +50,9 @@ export function extractFactsFromEvent(event: LogEvent): readonly Finding[] {
     case 'error':
     case 'end':
     case 'fenced':
-    case 'plan':
       return [];
+    case 'plan':
+      return [{ kind: 'restore-plan', text: event.checksum }];
     case 'confirmed':
       return [{ kind: 'confirmed', text: `${event.subject} ${event.outcome}` }];
     case 'decisions':

@@ -15,6 +15,8 @@ export interface Timeline {
   readonly losses: readonly Statement[];
   /** Each set of hosts that a person confirmed as stopped. */
   readonly confirmations: readonly Statement[];
+  /** Each restore plan that phase 1 has applied, by its checksum. */
+  readonly restorePlans: readonly Statement[];
 }
 
 interface Statement {
@@ -72,8 +74,8 @@ export function buildTimeline(entries: readonly Entry[]): Timeline {
   const drops = summaries
     .flatMap(({ events }) => events.filter(({ kind }) => kind === 'drop'))
     .map(({ time, host, text }) => ({ time, host, login: null, text }));
-  const read = (kind: 'loss' | 'fenced') => (entry: Entry) => {
-    if (entry.event === 'end') return entry[kind];
+  const read = (kind: 'loss' | 'fenced' | 'restore-plan') => (entry: Entry) => {
+    if (entry.event === 'end' && kind !== 'restore-plan') return entry[kind];
     return entry.event === 'fact' && entry.kind === kind ? entry.text : null;
   };
   return {
@@ -84,6 +86,7 @@ export function buildTimeline(entries: readonly Entry[]): Timeline {
       compareText(a.time, b.time),
     ),
     confirmations: listDistinctMessages(sorted, read('fenced')),
+    restorePlans: listDistinctMessages(sorted, read('restore-plan')),
   };
 }
 
@@ -142,6 +145,7 @@ export function formatTimeline({
   runs: allRuns,
   losses,
   confirmations,
+  restorePlans,
 }: Timeline): string {
   const runs = allRuns.filter((run) => !isRoutineMaintenance(run));
   const omitted = allRuns.length - runs.length;
@@ -183,6 +187,7 @@ export function formatTimeline({
     ...formatSection('Runs that did not succeed', runs.flatMap(describeFailedRun)),
     ...formatSection('Reported data loss', losses),
     ...formatSection('Hosts the operator confirmed as fenced', confirmations),
+    ...formatSection('Restore plans that were applied', restorePlans),
     ...formatSection('Effects that the operator confirmed', runs.flatMap(listConfirmedEffects)),
     ...formatScriptDigests(runs),
   ];

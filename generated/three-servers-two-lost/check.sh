@@ -6,6 +6,7 @@
 #
 # Observes this host and the others once, and shows the restore plan: what is restored, and what happens to each host
 # and database node. This script changes nothing. Phase 1 runs it first.
+# Phases 2 to 4 run it with --before. It then makes no plan, but verifies that the plan from phase 1 still fits.
 #
 # Options:
 #   --fenced HOST,HOST   confirm that these servers are off, and will stay off until phase 4 has finished
@@ -19,6 +20,7 @@
 #   --json   print the restore plan as JSON, and all other output on standard error
 #   --skip-forecast   do not predict what happens to each database node
 #   --skip-snapshot   do not verify the snapshot in a large backup now; phase 1 verifies it during extraction
+#   --before JOB   for phases 2 to 4: make no plan, but run the guards of this job
 #   --host HOST   which host this is, if it has moved or several run on this machine
 #   --address ADDRESS   this machine's IP address, if it is not the one in the inventory
 #   --moved HOST=ADDRESS,...   the new IP addresses of other hosts
@@ -65,8 +67,10 @@ readonly LOOPBACK_ETCD='https://127.0.0.1:32379'
 readonly DOCKER_SOCKET='/var/run/docker.sock'
 readonly STACK='control-plane'
 readonly STACK_FILE=''
+readonly DEADLINE_STOP='60'
 readonly DEADLINE_SWARM='120'
 readonly DEADLINE_ETCD='60'
+readonly DEADLINE_FRESH='90'
 readonly DEADLINE_JOIN='600'
 readonly DEADLINE_TRANSFER='3600'
 readonly -a API_TLS=()
@@ -119,6 +123,7 @@ readonly -A OPTION_SYNTAX=(
   ['--json']=''
   ['--skip-forecast']=''
   ['--skip-snapshot']=''
+  ['--before']='JOB'
   ['--host']='HOST'
   ['--address']='ADDRESS'
   ['--moved']='HOST=ADDRESS,...'
@@ -151,6 +156,47 @@ preflight() {
   require_usable_restore_source
   choose_swarm_action
   require_unchanged_host_name
+}
+
+# Exits unless the given job, one of phases 2 to 4, can go on. With --before, this replaces the preflight checks.
+guard_phase() {
+  local job="$1"
+  if [[ -z "${PLAN_SCRATCH}" ]]; then die 64 'only phases 2 to 4 can use --before' 'run that phase without --apply'; fi
+  require_finished_phase_1
+  require_host_and_etcd_credentials
+  if has_started_restored_cluster; then guard_started_cluster; else guard_restore_plan "${job}"; fi
+}
+
+# Exits unless everything that the restore plan depends on is unchanged. The other servers are probed last, so that their
+# answers are as recent as possible.
+guard_restore_plan() {
+  local job="$1"
+  require_restore_plan_still_valid
+  case "${job}" in
+    restore)
+      require_etcd_tools 'etcdutl'
+      require_no_other_cluster 0.3
+      ;;
+    rewrite)
+      require_etcd_tools 'etcd' 'etcdctl'
+      require_previous_phase_done restore "${HOST}/2-restore.sh"
+      if is_planned invalidate-tokens; then require_no_other_cluster; else require_no_other_cluster 0.3; fi
+      ;;
+    *)
+      require_swarm_quorum
+      require_previous_phase_done rewrite "${HOST}/3-rewrite.sh"
+      require_no_other_cluster
+      ;;
+  esac
+}
+
+# Exits unless phase 4 can continue after it has started the Control Plane. The restored cluster may have accepted writes
+# by then, so the phase must be able to finish even after a reboot or a long pause. It therefore needs no valid plan.
+guard_started_cluster() {
+  declare -gA RESTORE=()
+  if [[ "${OPTIONS[--before]}" != 'force-new-cluster' ]]; then require_working_swarm; fi
+  # Once phase 4 has allowed the other servers to join, a running server may belong to the restored cluster.
+  if ! is_service_start_allowed; then require_no_other_cluster; fi
 }
 
 # Makes the restore plan from what the preflight checks have found, writes it to checked.json, and shows it.
@@ -400,6 +446,20 @@ has_mount_covering_data_dir() {
   return 1
 }
 
+require_service_stopped() {
+  local replicas state
+  if ! poll_until "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader; then
+    die_timed_out 'the Swarm has no leader, or Docker does not answer' \
+      "run ${PREPARE_SCRIPT} again; it keeps the work done so far"
+  fi
+  replicas=$(get_service_spec "${SERVICE}" .Mode.Replicated.Replicas)
+  state=$(get_service_state)
+  if [[ "${replicas}" != 0 || "${state}" != 'stopped' ]]; then
+    die 78 "${SERVICE} must be stopped, but is scaled to ${replicas} and its container is ${state}" \
+      "docker service scale --detach ${SERVICE}=0, then run this script again"
+  fi
+}
+
 # Prints `stopped` if another host's Control Plane is known to be stopped: its Swarm node is ready, and its service is
 # scaled to 0. Otherwise prints what was found, or `silent` if the service cannot be read.
 probe_remote_control_plane() {
@@ -593,7 +653,8 @@ docker_retry() {
       info "Retrying docker ${*:1:2} for up to $((limit * ${WAIT_FACTOR:-1})) s: ${error:-no answer}"
     fi
     reported='yes'
-    sleep 3
+    # "Out of sequence" only means that the Swarm has changed the same object at that moment, which soon passes.
+    if [[ "${error}" == *'update out of sequence'* ]]; then sleep 0.2; else sleep 3; fi
     wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" 'run systemctl restart docker here' \
       'done|repeatable' probe_docker_command_effect "${spec_before}" "$@"
     if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
@@ -632,6 +693,12 @@ get_latest_container() {
 
 get_service_names() { docker_retry service ls --format '{{.Name}}'; }
 
+# Prints a value of a service's spec, given as a jq filter, or nothing.
+get_service_spec() {
+  local service="$1" filter="$2"
+  docker_retry service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
+}
+
 # Prints a Swarm service's replica count. Gives up after 3 s, rather than wait for the Swarm to find a leader.
 probe_replicas() {
   local service="$1"
@@ -658,6 +725,16 @@ probe_swarm_leader() {
     return "${status}"
   fi
   if ((status == 0)); then echo elected; else echo none; fi
+}
+
+# Exits unless the Swarm has a leader.
+require_swarm_leader() {
+  if poll_until "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader; then return 0; fi
+  if [[ "${LAST_STATE}" != 'none' ]]; then
+    die 75 'could not ask Docker whether the Swarm has a leader' 'correct the error above, then run this script again'
+  fi
+  die_timed_out 'the Swarm has no leader, or Docker does not answer' \
+    'start its other managers or, if they are lost, run: docker swarm init --force-new-cluster; then run this script again'
 }
 
 # == swarm/repetition.sh
@@ -716,18 +793,18 @@ probe_service_existence() {
 
 # ==== 5. State ========================================================================================================
 # What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
-# own directory, $RUN_DIR. Phase 1 stores the restore plan there, and each job leaves a file when it has finished.
+# own directory, $RUN_DIR. The restore plan there says what to do, and the record of steps says what has been done.
 #
-# Sets: LOST_HOST_ACTION_OF, PLAN, RUN_DIR
-# State in $RUN_DIR: before, fates, id, restore-plan.json
+# Sets: APPLIED_PLAN, APPLIED_UPTIME, LOST_HOST_ACTION_OF, ORIGINAL_DIGEST, PLAN, RECORDED, RECOVERY_ID, RESTORE,
+#   RUN_DIR
+# State in $RUN_DIR: before, fates, id, restore-plan.json, steps, undone
 # State in plan-recovery/, on disk or in etcd: joined
 
 # == run-directory.sh
-# Each recovery has a directory on each host, RUN_DIR. These functions choose it, and record progress in it.
+# Each recovery has a directory on each host, RUN_DIR. These functions choose it and create it.
 
-# Succeeds if the named marker file exists in RUN_DIR. Each marker file records one fact. To learn how far a recovery
-# has come, use get_recovery_state instead.
-has_marker_file() {
+# Succeeds if the named file exists in RUN_DIR. To learn how far a recovery has come, use get_recovery_state instead.
+has_recovery_file() {
   local name="$1"
   [[ -e "${RUN_DIR}/${name}" ]]
 }
@@ -769,6 +846,14 @@ select_latest_recovery_dir() {
     fi
   done
   RUN_DIR="plan-recovery/${PLAN}-${latest}"
+}
+
+# Sets RUN_DIR to the directory of this host's most recent recovery. If another bundle began that recovery, or if there
+# is none, uses the highest-numbered recovery directory of this bundle instead.
+select_current_recovery_dir() {
+  use_bundle_id_of_current_recovery
+  RUN_DIR=$(get_current_recovery_dir plan-recovery)
+  if [[ "${RUN_DIR}" != "plan-recovery/${PLAN}"-* ]]; then select_latest_recovery_dir; fi
 }
 
 # Sets RUN_DIR to the directory for a new recovery, by adding 1 to the number at the end of its name.
@@ -827,11 +912,11 @@ find_server_in_restored_cluster() {
 # Succeeds if phase 4 was interrupted before it allowed this host's Control Plane to start. No other server can have
 # joined by then, so running phase 4 again is enough. No new recovery is needed.
 is_phase_4_interrupted() {
-  if ! is_recovery_in_state started || ! has_marker_file id || has_finished_phase_4; then return 1; fi
+  if ! is_recovery_in_state started || ! has_recovery_file id || has_finished_phase_4; then return 1; fi
   [[ ! -d "plan-recovery/joined/$(<"${RUN_DIR}/id")" ]]
 }
 
-has_finished_phase_4() { has_finished_job "${RUN_DIR}" start; }
+has_finished_phase_4() { has_recorded_step start; }
 
 # Exits unless any rollback that was begun on this host has finished.
 require_no_partial_rollback() {
@@ -877,33 +962,26 @@ is_unfinished_recovery_dir() {
   fi
 }
 
+# Succeeds if the start guard lets this host's Control Plane start. The guard requires the directory joined/RECOVERY_ID,
+# which a server with old etcd data lacks. That directory is outside RUN_DIR, so that deleting RUN_DIR to free space
+# does not block the Control Plane.
+is_service_start_allowed() { [[ -d "plan-recovery/joined/${RECOVERY_ID}" ]]; }
+
 # Prints the ID of the recovery that restored this cluster, which is stored in the etcd key plan-recovery.
 get_recovery_id_from_etcd() { etcdctl_timed get --print-value-only plan-recovery; }
 
+# Exits if --incident names a different recovery than the one in RUN_DIR.
+require_matching_recovery_number() {
+  local number="${RUN_DIR##*-}"
+  if [[ "${OPTIONS[--incident]:-${number}}" != "${number}" ]]; then
+    die 78 "the latest recovery is number ${number}, not ${OPTIONS[--incident]}" 'leave out --incident'
+  fi
+}
+
 # == progress.sh
-# Works out how far a recovery has come on this host, from the marker files in the recovery's directory.
-# A stage leaves several marker files, and any one of them is enough. Deleting one by accident therefore does not make a
-# script repeat the stage. The file names that earlier releases used count too.
-
-# Succeeds if a recovery's directory shows that any of the given jobs (scripts, like `verify`) finished for this host.
-has_finished_job() {
-  local directory="$1" job
-  for job in "${@:2}"; do
-    if has_finished_job_for "${HOST}" "${directory}" "${job}"; then return 0; fi
-  done
-  return 1
-}
-
-# Succeeds if a job (a kind of script) has finished for the given host, and so has left the file JOB.HOST.done. Earlier
-# releases named that file after the script, as in 05-remove-host-2-on-host-1.sh.done.
-has_finished_job_for() {
-  local host="$1" directory="$2" job="$3"
-  local script="${job#client-}"
-  if [[ "${job}" == 'clients' ]]; then script='start-clients'; fi
-  if [[ "${host}" != "${HOST}" ]]; then script+="-${host}"; fi
-  has_any_file "${directory}/${job}.${host}.done" \
-    "${directory}"/{,[0-9][0-9]{,[0-9]{,[0-9]}}-}"${script}-on-${HOST}.sh.done"
-}
+# Works out how far a recovery has come on this host, from its record of finished steps.
+# Two facts count even if the record lacks them: the original data has been set aside, and the start guard is open. A
+# power cut can come between a change and its line in the record, and the record may have been deleted by accident.
 
 # Prints the state of the recovery in a directory. The state is normally the furthest stage that the recovery has
 # reached (see get_recovery_stage). These special states take precedence:
@@ -912,17 +990,19 @@ has_finished_job_for() {
 #   rolling-back    a rollback has begun
 #   rolled-back     the rollback has finished
 get_recovery_state() {
-  local directory="$1"
-  if [[ -e "${directory}/quorum-intact" ]]; then
+  local RUN_DIR="$1"
+  local -A RECORDED
+  load_step_record || return
+  if [[ -n "${RECORDED['quorum-intact']:-}" ]]; then
     echo quorum-intact
-  elif [[ -e "${directory}/superseded" ]]; then
+  elif [[ -n "${RECORDED[superseded]:-}" ]]; then
     echo superseded
-  elif has_finished_job "${directory}" undo || [[ "${directory##*/}" == *.undone* ]]; then
+  elif [[ -n "${RECORDED[undo]:-}" || "${RUN_DIR##*/}" == *.undone* ]]; then
     echo rolled-back
-  elif [[ -e "${directory}/undone" ]]; then
+  elif [[ -e "${RUN_DIR}/undone" ]]; then
     echo rolling-back
   else
-    get_recovery_stage "${directory}"
+    get_recovery_stage "${RUN_DIR}"
   fi
 }
 
@@ -931,20 +1011,21 @@ get_recovery_state() {
 #   on the recovery host   none, begun, restored, started (the restored cluster may have accepted writes), finished
 #   on any other host      none, begun, cleared (the host has set its old etcd data aside), rejoined
 get_recovery_stage() {
-  local directory="$1"
-  if has_finished_job "${directory}" verify || [[ -e "${directory}/closed" ]]; then
+  local RUN_DIR="$1"
+  local -A RECORDED
+  load_step_record || return
+  if [[ -n "${RECORDED[verify]:-}" ]]; then
     echo finished
-  elif [[ -e "${directory}/started" ]] || has_finished_job "${directory}" start \
-    || has_allowed_restored_etcd_start "${directory}"; then
+  elif [[ -n "${RECORDED[started]:-}${RECORDED[start]:-}" ]] || has_allowed_restored_etcd_start "${RUN_DIR}"; then
     echo started
-  elif has_finished_job "${directory}" reattach join client-clear client-restart \
-    || [[ -e "${directory}/returned" ]]; then
+  elif [[ -n "${RECORDED[reattach]:-}${RECORDED[join]:-}" ]] \
+    || [[ -n "${RECORDED['client-clear']:-}${RECORDED['client-restart']:-}" ]]; then
     echo rejoined
-  elif [[ -e "${directory}/cleared" ]]; then
+  elif [[ -n "${RECORDED[cleared]:-}" ]]; then
     echo cleared
-  elif [[ -e "${directory}/before/etcd" ]] || has_finished_job "${directory}" restore rewrite; then
+  elif [[ -n "${RECORDED[restore]:-}${RECORDED[rewrite]:-}" || -e "${RUN_DIR}/before/etcd" ]]; then
     echo restored
-  elif has_any_file "${directory}"/{id,before} || has_finished_job "${directory}" prepare; then
+  elif [[ -n "${RECORDED[prepare]:-}" ]] || has_any_file "${RUN_DIR}"/{id,before}; then
     echo begun
   else
     echo none
@@ -953,7 +1034,7 @@ get_recovery_stage() {
 
 # Succeeds if this is the recovery host, and phase 4 has allowed its Control Plane to start. Two things must exist:
 #   joined/RECOVERY_ID   the directory that the start guard requires. Phase 4 creates it, but so does a rejoining host
-#   source               a marker file that only the recovery host has
+#   source               a file that only the recovery host has
 has_allowed_restored_etcd_start() {
   local directory="$1"
   [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
@@ -963,10 +1044,13 @@ has_allowed_restored_etcd_start() {
 # are compared by modification time, because their numbers restart at 1 on a rebuilt recovery host.
 get_current_recovery_dir() {
   local parent="$1"
-  local directory current=''
-  for directory in "${parent}"/*-[0-9]*; do # avoids snapshots/, which may be a network mount that hangs
-    if [[ ! -e "${directory}/id" || -e "${directory}/superseded" ]]; then continue; fi
-    if [[ -z "${current}" || "${directory}/id" -nt "${current}/id" ]]; then current="${directory}"; fi
+  local RUN_DIR current=''
+  local -A RECORDED
+  for RUN_DIR in "${parent}"/*-[0-9]*; do # avoids snapshots/, which may be a network mount that hangs
+    if [[ ! -e "${RUN_DIR}/id" ]]; then continue; fi
+    load_step_record || return
+    if [[ -n "${RECORDED[superseded]:-}" ]]; then continue; fi
+    if [[ -z "${current}" || "${RUN_DIR}/id" -nt "${current}/id" ]]; then current="${RUN_DIR}"; fi
   done
   printf '%s\n' "${current}"
 }
@@ -990,9 +1074,59 @@ has_recovery_stage() {
 
 has_started_restored_cluster() { has_recovery_stage started finished; }
 
+# == steps.sh
+# The record of finished steps: the file `steps` in a recovery's directory. It lets an interrupted script continue.
+# Each line is `STEP TIME [RESULT]`, or `STEP forgotten` if the step has to run again. A later line replaces an earlier
+# one. A script that finishes is recorded under the name of its job, such as `restore`.
+
+# Succeeds if the record has the given step.
+has_recorded_step() {
+  local name="$1"
+  local -A RECORDED
+  load_step_record || abort
+  [[ -n "${RECORDED["${name}"]:-}" ]]
+}
+
+# Reads the record in RUN_DIR into RECORDED, which maps each step to `TIME [RESULT]`. The caller declares that array.
+load_step_record() {
+  local name entry
+  RECORDED=()
+  load_steps_of_earlier_release || return
+  if [[ ! -e "${RUN_DIR}/steps" ]]; then return 0; fi
+  while read -r name entry; do
+    case "${entry}" in
+      '') ;; # a power cut has torn this line
+      [0-9]*) RECORDED["${name}"]="${entry}" ;;
+      *) RECORDED["${name}"]='' ;;
+    esac
+  done <"${RUN_DIR}/steps"
+}
+
+# Earlier releases left one file for each step, such as 05-remove-host-2-on-host-1.sh.done. Adds those steps to RECORDED.
+load_steps_of_earlier_release() {
+  local file name
+  local -A renamed=([clear]='client-clear' [restart]='client-restart' ['start-clients']='clients' [returned]='reattach'
+    [closed]='verify')
+  for file in "${RUN_DIR}"/{*.sh.done,started,cleared,joining,returned,closed,superseded,quorum-intact} \
+    "${RUN_DIR}"/{new-machine,new-node,deploying,from-backup}; do
+    if [[ ! -e "${file}" ]]; then continue; fi
+    name="${file##*/}"
+    if [[ "${name}" =~ ^([0-9]+-)?(.+)-on-"${HOST:-}"\.sh\.done$ ]]; then name="${BASH_REMATCH[2]}"; fi
+    RECORDED["${renamed["${name}"]:-${name}}"]=$(get_modification_time "${file}") || return
+  done
+}
+
 # ==== 4. Service ======================================================================================================
 
 # == credentials.sh
+
+# Exits unless this machine is the host that the script is meant for, and has that host's etcd credentials. Exports the
+# credentials for etcdctl.
+require_host_and_etcd_credentials() {
+  require_expected_host_and_tools
+  require_commands 'etcdctl'
+  require_own_etcd_credentials "${DATA_DIR}" "run this script on ${HOST}; on a new machine, run: bash recover.sh"
+}
 
 # Exits unless the etcd credentials in the data directory, or in an extracted backup, are this host's own. Exports the
 # credentials for etcdctl.
@@ -1155,9 +1289,9 @@ etcd_http_request() {
 
 # Asks the etcd member at a client URL whether it has a leader. Prints yes, no, or silent if there is no usable answer.
 probe_etcd_has_leader() {
-  local client_url="$1"
+  local client_url="$1" seconds="${2:-2}"
   local health
-  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") \
+  health=$(etcd_http_request "${seconds}" "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") \
     || is_http_or_network_error || return
   case "${health}" in
     *'"health":"true"'*) echo yes ;;
@@ -1169,24 +1303,24 @@ probe_etcd_has_leader() {
 # Prints the voting members that an etcd member knows of, separated by commas. This asks the peer port, which answers
 # even without a leader.
 get_known_voters() {
-  local peer_url="$1"
-  etcd_http_request 5 --http1.1 "${peer_url}/members" \
+  local peer_url="$1" seconds="${2:-5}"
+  etcd_http_request "${seconds}" --http1.1 "${peer_url}/members" \
     | jq -ner 'input | map(select(.isLearner | not) | .name // "" | sub("^$"; "(unstarted)"))
         | select(length > 0) | join(",")' 2>/dev/null
 }
 
 # Prints an etcd member's current revision, read from its /metrics endpoint.
 get_revision_from_metrics() {
-  local client_url="$1"
-  etcd_http_request 5 "${client_url}/metrics" \
+  local client_url="$1" seconds="${2:-5}"
+  etcd_http_request "${seconds}" "${client_url}/metrics" \
     | awk '$1 == "etcd_debugging_mvcc_current_revision" { printf "%.0f\n", $2; found = 1 } END { exit !found }'
 }
 
 # Prints an etcd member's revision, read from its peer port. This works even if the member has had no leader since it
 # started. Its client port does not answer in that state.
 get_revision_from_peer_port() {
-  local peer_url="$1"
-  etcd_http_request "${DEADLINE_ETCD}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
+  local peer_url="$1" seconds="${2:-${DEADLINE_ETCD}}"
+  etcd_http_request "${seconds}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
     | jq -ne 'input.header.revision | numbers' 2>/dev/null
 }
 
@@ -1216,22 +1350,34 @@ probe_server() {
   echo unreachable
 }
 
-# Does the work of probe_server for one address with an open port: prints the server's state, such as `serving`.
+# Does the work of probe_server for one address with an open port. If etcd has not said whether it has a leader, the API
+# is asked too, because it serves only with quorum.
 probe_server_at_urls() {
   local api_url="$1" client_url="$2" peer_url="$3"
-  local has_leader api_state='silent' voters revision
-  has_leader=$(probe_etcd_has_leader "${client_url}") || return
-  if [[ "${has_leader}" == 'silent' ]]; then api_state=$(probe_api "${api_url}" 2) || return; fi
+  local state api_state='silent'
+  state=$(probe_etcd_member "${client_url}" "${peer_url}") || return
+  if [[ "${state}" == 'unknown' || "${state}" == *' silent' ]]; then api_state=$(probe_api "${api_url}" 2) || return; fi
+  case "${api_state}:${state}" in
+    serving:* | uninitialized:unknown) echo "${api_state}" ;;
+    *) echo "${state}" ;;
+  esac
+}
 
-  if [[ "${has_leader}" == 'yes' || "${api_state}" == 'serving' ]]; then
+# Prints the state of one etcd member: `serving`, `running ...` or `unknown`, as described for probe_server. Every script
+# of a recovery, and triage.sh, judges a member with this probe. `seconds` optionally limits each request.
+probe_etcd_member() {
+  local client_url="$1" peer_url="$2" seconds="${3:-}"
+  local has_leader voters revision
+  has_leader=$(probe_etcd_has_leader "${client_url}" "${seconds}") || return
+  if [[ "${has_leader}" == 'yes' ]]; then
     echo serving
-  elif voters=$(get_known_voters "${peer_url}"); then
-    if [[ "${has_leader}" == 'silent' ]] || ! revision=$(get_revision_from_metrics "${client_url}"); then
-      revision=$(retry_once get_revision_from_peer_port "${peer_url}") || revision='unknown'
+  elif voters=$(get_known_voters "${peer_url}" "${seconds}"); then
+    if [[ "${has_leader}" == 'silent' ]] || ! revision=$(get_revision_from_metrics "${client_url}" "${seconds}"); then
+      revision=$(retry_once get_revision_from_peer_port "${peer_url}" "${seconds}") || revision='unknown'
     fi
     echo "running ${revision} ${voters} ${has_leader}"
   else
-    echo "${api_state/silent/unknown}"
+    echo unknown
   fi
 }
 
@@ -1246,7 +1392,7 @@ probe_etcd_servers() {
     STATE_OF["${host}"]="${state}"
     REVISION_OF["${host}"]="${revision:-unknown}"
     VOTERS_OF["${host}"]="${voters}"
-    # shellcheck disable=SC2034  # only check.sh reads it
+    # shellcheck disable=SC2034  # not every script reads it
     HAS_LEADER_OF["${host}"]="${has_leader}"
     debug "${host}: ${STATE_OF["${host}"]}, revision ${REVISION_OF["${host}"]}, voters ${VOTERS_OF["${host}"]:-unknown}"
   done <<<"${answers}"
@@ -1443,7 +1589,7 @@ get_control_plane_etcd_value() {
 # this host's data is taken from a copy, so the original stays as it is.
 #
 # Sets: BACKUP_FILE, BACKUP_REVISION, BACKUP_VOTERS, CREDENTIALS_DIR, FILE_REVISION, LOCAL_BACKUPS, SOURCE
-# State in $RUN_DIR: source
+# State in $RUN_DIR: id, source, undone
 
 # == source.sh
 
@@ -1490,7 +1636,7 @@ select_restore_source() {
     SOURCE='local'
   elif [[ -n "${OPTIONS[--from]:-}" ]]; then
     SOURCE='backup' BACKUP_FILE="${OPTIONS[--from]}"
-  elif has_marker_file id && ! is_one_of "$(<"${RUN_DIR}/source")" "${DATA_DIR}/etcd" "${planned_file}"; then
+  elif has_recovery_file id && ! is_one_of "$(<"${RUN_DIR}/source")" "${DATA_DIR}/etcd" "${planned_file}"; then
     SOURCE='backup' BACKUP_FILE=$(<"${RUN_DIR}/source") # the --from of an earlier attempt
   elif [[ -n "${planned_file}" && "${planned_source}" == 'local' ]] && ! is_file_system_responding "${planned_file}"; then
     warn "${planned_file} is ignored, because its file system does not respond"
@@ -1524,11 +1670,10 @@ require_no_other_etcd_running() {
 # Succeeds if an earlier recovery with this bundle has started the Control Plane and was not rolled back. The snapshot
 # that the inventory names is then older than this host's data, and is no longer used.
 has_earlier_recovery_started_cluster() {
-  local directory stage
-  for directory in "plan-recovery/${PLAN}"-*; do
-    if has_any_file "${directory}"/{undone,quorum-intact} || has_finished_job "${directory}" undo; then continue; fi
-    stage=$(get_recovery_stage "${directory}") || abort # the stage, unlike the state, ignores later recoveries
-    if is_one_of "${stage}" started finished; then return 0; fi
+  local RUN_DIR
+  for RUN_DIR in "plan-recovery/${PLAN}"-*; do
+    if has_recovery_file undone || has_recorded_step undo || has_recorded_step quorum-intact; then continue; fi
+    if has_started_restored_cluster; then return 0; fi
   done
   return 1
 }
@@ -1691,6 +1836,11 @@ get_data_digest() {
 
 is_original_etcd_moved_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
 
+# Prints the current path of the original etcd directory, which this recovery may already have moved aside.
+get_original_data_dir() {
+  if is_original_etcd_moved_aside; then echo "${RUN_DIR}/before/etcd"; else echo etcd; fi
+}
+
 # ==== 7. Archives =====================================================================================================
 # Opens and verifies backups, which may be encrypted, compressed or on a share that hangs. A backup is used only once
 # it is known to be complete and to belong to this cluster.
@@ -1721,6 +1871,7 @@ require_responding_file_system() {
 # not answer may only be cut off, so it does not count as lost unless the operator confirms that it is fenced.
 #
 # Sets: QUORUM_HOSTS, QUORUM_VERDICT, STATE_OF, TALLY
+# State in $RUN_DIR: id
 # State in plan-recovery/, on disk or in etcd: joined
 
 # == fencing.sh
@@ -2092,7 +2243,7 @@ require_quorum_lost() {
   fi
 
   # Rarely: no server can report the voting members
-  if ! is_one_of running "${STATE_OF[@]}" && ! has_marker_file id; then require_no_client_host_api_up; fi
+  if ! is_one_of running "${STATE_OF[@]}" && ! has_recovery_file id; then require_no_client_host_api_up; fi
 
   # If this host's certificate lacks its new address, the other members reject it. So do not count its vote.
   if is_certificate_for_old_address; then STATE_OF["${HOST}"]='moved'; fi
@@ -2100,7 +2251,7 @@ require_quorum_lost() {
   if ! is_one_of "${STATE_OF["${HOST}"]}" running unreachable; then assess_quorum_from_probes; fi
   fix=$(get_quorum_not_lost_advice)
   require_no_majority "${fix}"
-  if has_marker_file id && [[ "${STATE_OF["${HOST}"]}" != 'running' ]]; then
+  if has_recovery_file id && [[ "${STATE_OF["${HOST}"]}" != 'running' ]]; then
     inform_once "Quorum lost: no other server has a leader, and this recovery has stopped ${HOST}"
   else
     inform_once "Quorum lost: ${TALLY}"
@@ -2110,7 +2261,7 @@ require_quorum_lost() {
 # Prints advice for the case that enough voting members can run to elect a leader.
 get_quorum_not_lost_advice() {
   local start_command advice='quorum is not lost: start those servers, and let them reach each other'
-  if has_marker_file id; then
+  if has_recovery_file id; then
     echo 'to return to the old cluster, roll back with rollback.sh. To continue this recovery, power off the other servers and run this script again'
     return
   fi
@@ -2139,7 +2290,7 @@ assess_quorum_of_servers() {
 # Exits if the latest probes have found a server that has a leader, or might have one.
 require_no_etcd_leader() {
   local host="${QUORUM_HOSTS%% *}"
-  if [[ "${QUORUM_VERDICT}" == 'kept' ]] && has_marker_file id; then
+  if [[ "${QUORUM_VERDICT}" == 'kept' ]] && has_recovery_file id; then
     die 78 "${host} has a leader: continuing would cause split brain" \
       "keep that cluster and roll back here with rollback.sh, or power ${host} off and run bash recover.sh"
   elif [[ "${QUORUM_VERDICT}" == 'kept' ]]; then
@@ -2172,7 +2323,7 @@ require_server_in_inventory() {
 require_no_newer_data_elsewhere() {
   local revision="$1"
   local running host first=''
-  if has_marker_file id; then first='roll back here with rollback.sh, then '; fi
+  if has_recovery_file id; then first='roll back here with rollback.sh, then '; fi
   running=$(get_other_servers_in_state running)
   for host in ${running}; do
     if [[ "${REVISION_OF["${host}"]}" == 'unknown' ]]; then
@@ -2236,11 +2387,12 @@ jq_assess_server_probes() {
     | assess_quorum | "\(.verdict);\(.hosts | join(" "));\(.tally)"' "$@"
 }
 
-# ==== 21. Making the restore plan =====================================================================================
+# ==== 21. The restore plan ============================================================================================
 # Turns what check.sh has observed into the restore plan, which the operator confirms before phase 1. Bash only collects
-# the facts. One jq program derives every decision from those facts, and from nothing else.
+# the facts. One jq program derives every decision from those facts, and from nothing else. Before each later phase,
+# guards verify that the plan still fits.
 #
-# State in $RUN_DIR: current, revision, snapshot.db, source
+# State in $RUN_DIR: current, hold-promotions, id, old-logins, restore-plan.json, revision, snapshot.db, source
 # State in plan-recovery/, on disk or in etcd: leader-seen
 
 # == facts.sh
@@ -2265,7 +2417,7 @@ describe_restore_plan_facts() {
   earlier=$(describe_earlier_attempt)
   databases=$(describe_nodes_in_restore_data)
   now=$(date +%s)
-  if has_generated_config . && ! has_marker_file new-machine; then is_new='false'; fi
+  if has_generated_config . && ! has_recorded_step new-machine; then is_new='false'; fi
   if [[ -e plan-recovery/leader-seen ]]; then leader_seen=$(<plan-recovery/leader-seen); fi
   printf '%s\n' "${backup}" "${earlier}" "${databases}" "${extras[@]}" | jq_collect_facts -sc \
     --arg host "${HOST}" --arg bundle "${PLAN}" --arg recovery "${RUN_DIR##*/}" --arg progress "${progress}" \
@@ -2296,7 +2448,7 @@ describe_hosts() {
     if [[ "${host}" == "${HOST}" ]]; then
       state="${OWN_STATE}"
       if has_own_address_changed; then marks+=' moved'; fi
-    elif [[ "${state}" == 'unreachable' ]] && has_marker_file id; then
+    elif [[ "${state}" == 'unreachable' ]] && has_recovery_file id; then
       service_state=$(probe_remote_control_plane "${host}")
     fi
     if [[ "${service_state}" == 'stopped' ]]; then marks+=' stopped'; fi
@@ -2350,9 +2502,9 @@ describe_earlier_attempt() {
   if [[ ! -d "${RUN_DIR}" ]]; then return 0; fi
   plan=$(get_restore_plan_field '{promotion, steps}')
   if [[ "${SOURCE}" == 'restored' ]]; then source=$(<"${RUN_DIR}/source") revision=$(<"${RUN_DIR}/revision"); fi
-  if has_marker_file current; then current=$(<"${RUN_DIR}/current"); fi
-  if has_marker_file hold-promotions; then markers+=' hold-promotions'; fi
-  if has_marker_file old-logins; then markers+=' old-logins'; fi
+  if has_recovery_file current; then current=$(<"${RUN_DIR}/current"); fi
+  if has_recovery_file hold-promotions; then markers+=' hold-promotions'; fi
+  if has_recovery_file old-logins; then markers+=' old-logins'; fi
   jq_describe_earlier_attempt -nc --argjson plan "${plan:-null}" --arg source "${source}" --arg revision "${revision}" \
     --arg current "${current}" --arg markers "${markers}"
 }
@@ -2415,6 +2567,43 @@ record_evidence_of_partition() {
 # == restore-plan.sh
 # The restore plan lists everything that phases 1 to 4 will do. check.sh writes it, and phase 1 stores it in RUN_DIR.
 
+# Exits unless the restore plan is intact, and was made for this host with this bundle. Reads that plan into RESTORE.
+load_restore_plan() {
+  local file="$1" fix="$2"
+  local fields checksum name value
+  declare -gA RESTORE=()
+  if [[ ! -f "${file}" ]]; then die 78 "the restore plan ${file} does not exist" "${fix}"; fi
+  fields=$(get_output_allowing_failure '^[25] .*(jq: error|parse error)' jq_read_restore_plan -nrcS "${file}")
+  checksum=$(sha256sum <<<"${fields%%$'\n'*}")
+  while read -r name value; do RESTORE["${name:-none}"]="${value}"; done <<<"${fields#*$'\n'}"
+  if [[ "${RESTORE[format]:-} ${RESTORE[checksum]:-}" != "restore-plan/1 ${checksum%% *}" ]]; then
+    die 78 "${file} is damaged, has been edited, or is not a restore plan" "${fix}"
+  elif [[ "${RESTORE[recoveryHost]}" != "${HOST}" ]]; then
+    die 78 "${file} is a restore plan for ${RESTORE[recoveryHost]}, not ${HOST}" "${fix}"
+  elif [[ "${RESTORE[bundle]}" != "${PLAN}" ]]; then
+    die 78 "${file} was made with another bundle" "use that bundle, or ${fix}"
+  fi
+}
+
+# Succeeds if the restore plan includes the given step.
+is_planned() {
+  local step="$1"
+  is_listed "${step}" "${RESTORE[steps]}"
+}
+
+# Exits unless the restore plan is from this boot, and has not expired. It expires an hour after `event`, which is the
+# check or phase 1. `since` is the system's uptime at that event, and `fix` is the advice for the error message.
+require_unexpired_plan() {
+  local event="$1" since="$2" fix="$3"
+  local uptime
+  uptime=$(get_uptime)
+  if [[ "${RESTORE[boot]}" != "$(</proc/sys/kernel/random/boot_id)" ]]; then
+    die 78 "this machine has rebooted since ${event}" "${fix}"
+  elif ((uptime - since >= 3600)); then
+    die 78 "the restore plan has expired: ${event} ran more than an hour ago" "${fix}"
+  fi
+}
+
 # Prints a field of the restore plan that phase 1 has stored for this recovery, or nothing if it cannot be read.
 get_restore_plan_field() {
   local filter="$1"
@@ -2431,7 +2620,7 @@ format_new_addresses() {
   echo "${moves}"
 }
 
-# ==== 21. Making the restore plan =====================================================================================
+# ==== 21. The restore plan ============================================================================================
 
 # == describe-earlier-attempt.jq
 
@@ -2729,6 +2918,38 @@ get_swarm_action() {
   fi
 }
 
+# Exits unless the Swarm has kept its quorum since phase 1. The Swarm can lose quorum a second time: a lost manager
+# returns, regains its vote, and then fails again.
+require_swarm_quorum() {
+  local counts reachable others
+  load_docker_info
+  counts=$(count_other_managers)
+  read -r reachable others <<<"${counts}"
+  if ! is_manager_majority "${reachable}" "${others}"; then
+    die 78 "the Swarm has lost quorum since phase 1: ${reachable} of its ${others} other managers are up" \
+      "run ${PREPARE_SCRIPT} again; it forces a new Swarm cluster and keeps the work done so far"
+  fi
+}
+
+# Succeeds if this machine is a Swarm manager that cannot reach enough other managers to form a majority.
+has_too_few_managers() {
+  local DOCKER_INFO counts
+  DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>/dev/null) || return 1 # require_swarm_leader reports that
+  is_true .Swarm.ControlAvailable <<<"${DOCKER_INFO}" || return 1
+  counts=$(count_other_managers) || abort
+  ! is_manager_majority "${counts% *}" "${counts#* }"
+}
+
+# Exits unless the Swarm has a leader and a majority of its managers. Without a working Swarm, the Control Plane cannot
+# update a database.
+require_working_swarm() {
+  if has_started_restored_cluster && has_too_few_managers; then
+    die 75 'the Swarm has lost its quorum again' \
+      'start its other managers, or wait a minute and run recover.sh again, which will force a new Swarm cluster'
+  fi
+  require_swarm_leader
+}
+
 # Prints how many of the other managers are reachable, and how many there are. This tests their ports, because for half
 # a minute after losing quorum, Docker still answers as if it had a leader.
 count_other_managers() {
@@ -2782,7 +3003,7 @@ require_no_other_recovery_in_swarm() {
 require_service_or_stack_file() {
   local existing
   existing=$(get_service_names)
-  if has_marker_file deploying || ! is_listed "${SERVICE}" "${existing}"; then
+  if has_recorded_step deploying || ! is_listed "${SERVICE}" "${existing}"; then
     SWARM_ACTION='create'
     # Rarely: this machine has no Swarm or no stack
     require_usable_stack_file "the Swarm has no complete stack with service ${SERVICE}"
@@ -3114,7 +3335,7 @@ get_stack_values() {
   awk -F '\t' -v pattern="^${pattern}\$" '$1 ~ pattern { print $2 }' <<<"${stack}"
 }
 
-# ==== 21. Making the restore plan =====================================================================================
+# ==== 21. The restore plan ============================================================================================
 
 # == swarm/facts.sh
 
@@ -3147,7 +3368,7 @@ jq_force_new_cluster_addresses() {
     | to_entries[] | select(.value) | .key, .value' "$@"
 }
 
-# ==== 21. Making the restore plan =====================================================================================
+# ==== 21. The restore plan ============================================================================================
 
 # == swarm/describe-swarm.jq
 
@@ -3204,7 +3425,7 @@ load_lost_host_decisions() {
   local entry entries=''
   declare -gA LOST_HOST_ACTION_OF=()
   if is_restoring_etcd; then
-    if has_marker_file fates; then entries=$(<"${RUN_DIR}/fates"); fi
+    if has_recovery_file fates; then entries=$(<"${RUN_DIR}/fates"); fi
   elif [[ "${record}" == open* ]]; then
     entries="${record#open}"
   fi
@@ -3360,7 +3581,7 @@ jq_decode_records() {
       | select($record.created_at == .created_at) | . + $record]' "$@"
 }
 
-# ==== 21. Making the restore plan =====================================================================================
+# ==== 21. The restore plan ============================================================================================
 
 # == summarize-nodes.jq
 
@@ -3720,6 +3941,150 @@ jq_format_effects() {
       else in_order_by(.outcome) | map({subject: (map(.subject) | abridge), outcome: .[0].outcome}) end
     | (map(.subject | length) | max) as $width
     | .[] | "  \(.subject)\(" " * ($width + 2 - (.subject | length)))\(.outcome)"' "$@"
+}
+
+# ==== 5. State ========================================================================================================
+
+# == phases.sh
+# Lets phases 2 to 4 verify that nothing has changed since phase 1. For that, phase 1 ends by saving a checkpoint: the
+# restore plan's checksum, the uptime, and a digest of the original etcd data.
+
+# Exits unless phase 1 has finished here with this bundle, and has not been rolled back or superseded.
+# Sets RUN_DIR and RECOVERY_ID.
+require_finished_phase_1() {
+  local current
+  select_current_recovery_dir
+  current=$(get_current_recovery_dir plan-recovery)
+  if [[ -n "${current}" && "${current}" != "${RUN_DIR}" ]]; then
+    die 78 'phase 1 was run from another bundle' "continue with the bundle that ran phase 1, or run ${PREPARE_SCRIPT} first"
+  elif is_recovery_abandoned; then
+    die 78 'the recovery that phase 1 began was rolled back or superseded' "run ${PREPARE_SCRIPT} first"
+  elif ! has_recovery_file id || { ! has_recorded_step prepare && ! has_started_restored_cluster; }; then
+    die 78 'phase 1 has not finished on this machine' "run ${PREPARE_SCRIPT} first"
+  fi
+  RECOVERY_ID=$(<"${RUN_DIR}/id")
+  debug "Continuing recovery ${RECOVERY_ID}"
+  require_matching_recovery_number
+}
+
+# Sets APPLIED_PLAN, APPLIED_UPTIME and ORIGINAL_DIGEST from what phase 1 saved. They are empty if it has not finished.
+# shellcheck disable=SC2034  # no script reads all of these
+load_phase_1_checkpoint() {
+  local -A RECORDED
+  load_step_record
+  read -r _ APPLIED_PLAN APPLIED_UPTIME ORIGINAL_DIGEST <<<"${RECORDED[prepare]:-}"
+}
+
+# ==== 21. The restore plan ============================================================================================
+
+# == guards.sh
+# The guards of phases 2 to 4, which start check.sh with --before. Each guard compares one fact with the restore plan,
+# and stops the phase if the fact has changed. A guard never changes the plan: only a new run of phase 1 does that.
+
+# Exits unless phase 1 ran in the last hour and since the last boot, the Control Plane is still stopped, the original
+# data is unchanged, and this is the only recovery. Also loads the restore plan that phase 1 has applied.
+require_restore_plan_still_valid() {
+  local addresses original digest
+  local fix="run ${PREPARE_SCRIPT} again; it keeps the work done so far"
+  load_phase_1_checkpoint
+  load_restore_plan "${RUN_DIR}/restore-plan.json" "${fix}"
+  if [[ "${APPLIED_PLAN}" != "${RESTORE[checksum]}" ]]; then die 78 'phase 1 has not finished on this machine' "${fix}"; fi
+  require_unexpired_plan 'phase 1' "${APPLIED_UPTIME}" "${fix}"
+  addresses=$(format_new_addresses)
+  if [[ "${addresses}" != "${RESTORE[addresses]:-}" ]]; then
+    die 78 "the list of hosts with a new address has changed since phase 1, from ${RESTORE[addresses]:-none} to ${addresses:-none}" "${fix}"
+  fi
+  require_service_stopped
+  original=$(get_original_data_dir)
+  lock_etcd_database "${original}/member/snap/db"
+  digest=$(get_data_digest "${original}")
+  if [[ "${digest}" != "${ORIGINAL_DIGEST}" ]]; then die 78 "the data in ${original} has changed since phase 1" "${fix}"; fi
+  require_movable_etcd_data
+  require_no_concurrent_recovery
+}
+
+# Locks etcd's database file. etcd needs the same lock, so it cannot start on that file. The calling phase has opened
+# the file as descriptor 6, so the lock lasts until that phase exits.
+lock_etcd_database() {
+  local file="$1"
+  if [[ -e "${file}" ]] && ! take_lock "${DEADLINE_STOP}" 6; then
+    die 78 "a process has ${DATA_DIR}/${file} open" 'stop that process (fuser -v lists it), then run this script again'
+  fi
+}
+
+# Exits unless every server that was running in phase 1 still answers, or was stopped by this recovery. If a server has
+# gone missing, someone may have stopped it to run a second recovery there. Two recoveries would cause split brain.
+require_no_concurrent_recovery() {
+  local host
+  for host in ${RESTORE[survivors]:-}; do
+    if ! poll_until "${DEADLINE_FRESH}" "${host}, which was running in phase 1" \
+      'running|stopped' probe_surviving_server "${host}"; then
+      die_timed_out "${host} was running in phase 1 and no longer answers, so someone else may be recovering it" \
+        "make sure that nobody else is recovering that host, then run ${PREPARE_SCRIPT} again and confirm that ${host} is fenced"
+    fi
+  done
+}
+
+# Prints `running` if another server's etcd is listening. Otherwise prints the state of that server's service.
+probe_surviving_server() {
+  local host="$1"
+  if is_listening "${PEER_URL_OF["${host}"]}"; then echo running; else probe_remote_control_plane "${host}"; fi
+}
+
+# Exits unless the other servers still have no leader and no majority, and none has newer data. A fenced host may have
+# come back since phase 1. If a server has a leader, the calling phase saves that evidence of a partition to disk.
+# The argument is the connection timeout, usually 0.3 s to keep the outage short. It is omitted just before other hosts
+# can reach the restored data. The default timeout is longer, so TCP has time to resend a lost packet.
+require_no_other_cluster() {
+  local seconds="${1:-}" revision
+  assess_quorum_of_servers "${OTHER_SERVERS[*]}" "${seconds}"
+  if [[ "${QUORUM_VERDICT}" == 'kept' ]]; then echo "${RESTORE[currentRevision]:-}" >"${SCRATCH}/leader-seen"; fi
+  require_no_etcd_leader
+  require_no_majority 'power them off and run this script again, or return to the old cluster with rollback.sh'
+  if has_started_restored_cluster; then return 0; fi
+  revision=$(<"${RUN_DIR}/revision")
+  require_no_newer_data_elsewhere "${revision}"
+  if has_seen_old_cluster_leader; then
+    die 78 'the old cluster has had a leader since phase 1, so a replica may have taken over there' \
+      "run ${PREPARE_SCRIPT} again; it keeps the work done so far"
+  fi
+}
+
+# Succeeds if the restore plan treats this host's etcd data as current, although the old cluster has gone on without it.
+# The evidence is the file plan-recovery/leader-seen. It counts only until this host's revision has risen.
+has_seen_old_cluster_leader() {
+  [[ -n "${RESTORE[currentRevision]:-}" && -e plan-recovery/leader-seen ]] \
+    && ((RESTORE[currentRevision] <= $(<plan-recovery/leader-seen)))
+}
+
+# Exits unless the previous script has finished, and the restored data is still in place.
+require_previous_phase_done() {
+  local job="$1" script="$2"
+  if ! has_recorded_step "${job}"; then die 78 "${script} has not finished" "run ${script} first"; fi
+  if ! is_original_etcd_moved_aside; then
+    die 78 'the original etcd/ has been moved back since phase 2' "run ${PREPARE_SCRIPT} again"
+  elif [[ ! -d etcd/member/wal ]]; then
+    die 78 'the restored etcd/ is missing or incomplete' \
+      "roll back with rollback.sh, then run ${PREPARE_SCRIPT} again"
+  fi
+}
+
+# ==== 5. State ========================================================================================================
+
+# == read-restore-plan.jq
+
+# Converts a restore plan into lines for bash. Line 1 is the plan without its checksum, so that the caller
+# can recompute the checksum. Each further line is NAME VALUE, for a field that the phases use.
+jq_read_restore_plan() {
+  jq '
+    [inputs] | select(length == 1)[0]
+    | del(.checksum), ({checksum, format, steps, fence, survivors} + .promotion + .facts.options
+      + (.facts | {recoveryHost: .host, bundle, recovery, boot, uptime, addresses, fileRevision: .data.fileRevision})
+      + {decisions: [.facts.decisions | to_entries[] | "\(.key)=\(.value)"]}
+      + (.facts.backup | {backupFile: .file, backupRevision: .revision, backupMember: .member})
+      + (.facts.orchestrator | del(.settings))
+      + (.facts.servers | map({"server:\(.id)": [.state, .revision // "unknown"]}) | add)
+      | to_entries[] | select(.value) | "\(.key) \([.value] | flatten | map(tostring) | join(" "))")' "$@"
 }
 
 # ==== 4. Service ======================================================================================================
@@ -5606,6 +5971,10 @@ require_no_busybox() {
 
 main() {
   begin_run "$@"
+  if [[ -n "${OPTIONS[--before]:-}" ]]; then
+    guard_phase "${OPTIONS[--before]}"
+    exit 0
+  fi
   preflight
   make_and_show_restore_plan
   exit 3
@@ -5613,7 +5982,7 @@ main() {
 
 print_title() { if ! is_step_of_another_script; then info "${SCRIPT}"; fi; }
 
-# If phase 1 has started check.sh, appends the log of check.sh to the log of phase 1.
+# If a phase has started check.sh, appends the log of check.sh to the log of that phase.
 log_end_of_run() {
   if [[ -n "${PLAN_SCRATCH}" ]]; then cat -- "${LOG_FILE}" >>"${PLAN_SCRATCH}/log"; fi
 }

@@ -221,7 +221,7 @@ readonly -A JOB_OF=( # for each role: its script, where it runs (recovery host o
   ['prepare']='HOST/1-prepare.sh recovery-host --fenced --from --identity --allow-upgrade --no-partition --hold-promotions --also --retire --save-plan --plan'
   ['restore']='HOST/2-restore.sh recovery-host --changes'
   ['rewrite']='HOST/3-rewrite.sh recovery-host --changes'
-  ['start']='HOST/4-start.sh recovery-host --also --changes'
+  ['start']='HOST/4-start.sh recovery-host --also --force-new-cluster --changes'
   ['reattach']='HOST/6-reattach.sh target --swarm-token-file --recovery-host'
   ['remove']='HOST/5-remove.sh recovery-host --target --also --retire --reattach --remove-running --quorum-intact --approve --source-of-truth --no-repair --compare-for --ask --skip-rows --accept-divergence --rebuild --data-lost --restore-database --delete-database --cancel-task --connect-as --parallel'
   ['join']='HOST/6-join.sh target --swarm-token-file --allow-upgrade --recovery-host'
@@ -874,6 +874,10 @@ run_script_row() {
   local row="$1"
   local script role flags
   read -r script role _ TARGET _ flags <<<"${row}"
+  # An interrupted phase 4 continues while the cluster is down. The Swarm may have lost its leader in the meantime.
+  if [[ "${role}" == 'start' && -z "${LAST_APPLIED}${FINISHED_PHASES}" ]] && has_started_restored_cluster; then
+    if needs_force_new_cluster; then NEEDS_FORCE_NEW_CLUSTER='yes'; fi
+  fi
   if [[ "${role}" == 're-add' ]]; then
     run_re_add_script "${script}" "${flags}"
   else
@@ -999,6 +1003,7 @@ list_passed_options() {
       --retire) hosts=$(list_hosts_by_decision retire) || abort ;;
       --plan) list_plan_options "${mode}" ;;
       --save-plan) ;;
+      --force-new-cluster) if [[ "${NEEDS_FORCE_NEW_CLUSTER}" == 'yes' ]]; then echo "${flag}"; fi ;;
       *) list_given_options "${flag}" ;;
     esac
     if [[ -n "${hosts}" ]]; then printf '%s\n' "${flag}" "${hosts}"; fi
@@ -1320,18 +1325,18 @@ observe_this_host() {
     FINISHED_PHASES='prepare restore rewrite'
     if needs_force_new_cluster; then NEEDS_FORCE_NEW_CLUSTER='yes'; fi
     if [[ "${NEEDS_FORCE_NEW_CLUSTER}" == 'no' ]] && has_finished_phase_4; then FINISHED_PHASES+=' start'; fi
-    if has_finished_job "${RUN_DIR}" clients; then FINISHED_PHASES+=' clients'; fi
+    if has_recorded_step clients; then FINISHED_PHASES+=' clients'; fi
   fi
 }
 
 # Sets IS_JOIN_UNFINISHED if this machine has joined as a new server, but the join script has not finished. This reads
-# the join script's marker file. The cluster cannot tell such a machine from a server that has returned with its disk.
+# the record of steps. The cluster cannot tell such a machine from a server that has returned with its disk.
 observe_unfinished_join() {
   local RUN_DIR
   IS_JOIN_UNFINISHED='no'
   if [[ "${HOST}" == "${RECOVERY_HOST}" ]] || ! is_listed "${HOST}" "${JOINED_HOSTS}"; then return; fi
   RUN_DIR=$(locate_recovery_directory select_latest_recovery_dir)
-  if has_marker_file joining && is_recovery_in_state cleared && has_joined "${HOST}" "${API_URL_OF["${HOST}"]}"; then
+  if has_recorded_step joining && is_recovery_in_state cleared && has_joined "${HOST}" "${API_URL_OF["${HOST}"]}"; then
     IS_JOIN_UNFINISHED='yes'
   fi
 }
@@ -1476,7 +1481,16 @@ may_need_instances_re_added() {
   if [[ "${HOST}" != "${RECOVERY_HOST}" ]]; then return 1; fi
   [[ -z "${RECORDS}" || -n "${OPTIONS['--writes-paused']:-}${OPTIONS[--database]:-}${OPTIONS[--rebuild]:-}" ]] \
     || [[ -n "${OPTIONS['--data-lost']:-}" ]] || has_any_address_changed \
-    || has_any_file "${DATA_DIR_OF["${HOST}"]}/plan-recovery/${CLUSTER}-${HOST}"-*/from-backup
+    || has_ever_restored_backup
+}
+
+# Succeeds if any recovery on this host has restored a backup.
+has_ever_restored_backup() {
+  local RUN_DIR
+  for RUN_DIR in "${DATA_DIR_OF["${HOST}"]}/plan-recovery/${CLUSTER}-${HOST}"-*; do
+    if has_recorded_step from-backup; then return 0; fi
+  done
+  return 1
 }
 
 # Prints the work that the promote script has on this host: promotions, and dropped instances to set aside.
@@ -2116,7 +2130,7 @@ list_finished_phases() {
   local role phase=0
   if ! is_restoring_etcd; then return 0; fi
   for role in prepare restore rewrite; do
-    if has_finished_job "${RUN_DIR}" "${role}"; then echo "$((++phase)) of the 4 phases that restore quorum"; fi
+    if has_recorded_step "${role}"; then echo "$((++phase)) of the 4 phases that restore quorum"; fi
   done
 }
 
@@ -2720,10 +2734,10 @@ ask_about_partition() {
 
 # ==== 5. State ========================================================================================================
 # What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
-# own directory, $RUN_DIR. Phase 1 stores the restore plan there, and each job leaves a file when it has finished.
+# own directory, $RUN_DIR. The restore plan there says what to do, and the record of steps says what has been done.
 #
-# Sets: LOST_HOST_ACTION_OF, PLAN, RUN_DIR
-# State in $RUN_DIR: fates, restore-plan.json
+# Sets: LOST_HOST_ACTION_OF, PLAN, RECORDED, RUN_DIR
+# State in $RUN_DIR: before, current, fates, id, restore-plan.json, steps, undone
 # State in plan-recovery/, on disk or in etcd: incident
 
 # == restore-plan.sh
@@ -2761,7 +2775,7 @@ get_restore_plan_field() {
 is_restored_data_current() {
   local rule
   rule=$(get_restore_plan_field .promotion.rule) || abort
-  [[ "${rule}" == 'keep-primaries' ]] || { [[ -z "${rule}" ]] && has_marker_file current; }
+  [[ "${rule}" == 'keep-primaries' ]] || { [[ -z "${rule}" ]] && has_recovery_file current; }
 }
 
 # ==== 4. Service ======================================================================================================
@@ -2841,9 +2855,9 @@ etcd_http_request() {
 
 # Asks the etcd member at a client URL whether it has a leader. Prints yes, no, or silent if there is no usable answer.
 probe_etcd_has_leader() {
-  local client_url="$1"
+  local client_url="$1" seconds="${2:-2}"
   local health
-  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") \
+  health=$(etcd_http_request "${seconds}" "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") \
     || is_http_or_network_error || return
   case "${health}" in
     *'"health":"true"'*) echo yes ;;
@@ -2855,24 +2869,24 @@ probe_etcd_has_leader() {
 # Prints the voting members that an etcd member knows of, separated by commas. This asks the peer port, which answers
 # even without a leader.
 get_known_voters() {
-  local peer_url="$1"
-  etcd_http_request 5 --http1.1 "${peer_url}/members" \
+  local peer_url="$1" seconds="${2:-5}"
+  etcd_http_request "${seconds}" --http1.1 "${peer_url}/members" \
     | jq -ner 'input | map(select(.isLearner | not) | .name // "" | sub("^$"; "(unstarted)"))
         | select(length > 0) | join(",")' 2>/dev/null
 }
 
 # Prints an etcd member's current revision, read from its /metrics endpoint.
 get_revision_from_metrics() {
-  local client_url="$1"
-  etcd_http_request 5 "${client_url}/metrics" \
+  local client_url="$1" seconds="${2:-5}"
+  etcd_http_request "${seconds}" "${client_url}/metrics" \
     | awk '$1 == "etcd_debugging_mvcc_current_revision" { printf "%.0f\n", $2; found = 1 } END { exit !found }'
 }
 
 # Prints an etcd member's revision, read from its peer port. This works even if the member has had no leader since it
 # started. Its client port does not answer in that state.
 get_revision_from_peer_port() {
-  local peer_url="$1"
-  etcd_http_request "${DEADLINE_ETCD}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
+  local peer_url="$1" seconds="${2:-${DEADLINE_ETCD}}"
+  etcd_http_request "${seconds}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
     | jq -ne 'input.header.revision | numbers' 2>/dev/null
 }
 
@@ -2902,22 +2916,34 @@ probe_server() {
   echo unreachable
 }
 
-# Does the work of probe_server for one address with an open port: prints the server's state, such as `serving`.
+# Does the work of probe_server for one address with an open port. If etcd has not said whether it has a leader, the API
+# is asked too, because it serves only with quorum.
 probe_server_at_urls() {
   local api_url="$1" client_url="$2" peer_url="$3"
-  local has_leader api_state='silent' voters revision
-  has_leader=$(probe_etcd_has_leader "${client_url}") || return
-  if [[ "${has_leader}" == 'silent' ]]; then api_state=$(probe_api "${api_url}" 2) || return; fi
+  local state api_state='silent'
+  state=$(probe_etcd_member "${client_url}" "${peer_url}") || return
+  if [[ "${state}" == 'unknown' || "${state}" == *' silent' ]]; then api_state=$(probe_api "${api_url}" 2) || return; fi
+  case "${api_state}:${state}" in
+    serving:* | uninitialized:unknown) echo "${api_state}" ;;
+    *) echo "${state}" ;;
+  esac
+}
 
-  if [[ "${has_leader}" == 'yes' || "${api_state}" == 'serving' ]]; then
+# Prints the state of one etcd member: `serving`, `running ...` or `unknown`, as described for probe_server. Every script
+# of a recovery, and triage.sh, judges a member with this probe. `seconds` optionally limits each request.
+probe_etcd_member() {
+  local client_url="$1" peer_url="$2" seconds="${3:-}"
+  local has_leader voters revision
+  has_leader=$(probe_etcd_has_leader "${client_url}" "${seconds}") || return
+  if [[ "${has_leader}" == 'yes' ]]; then
     echo serving
-  elif voters=$(get_known_voters "${peer_url}"); then
-    if [[ "${has_leader}" == 'silent' ]] || ! revision=$(get_revision_from_metrics "${client_url}"); then
-      revision=$(retry_once get_revision_from_peer_port "${peer_url}") || revision='unknown'
+  elif voters=$(get_known_voters "${peer_url}" "${seconds}"); then
+    if [[ "${has_leader}" == 'silent' ]] || ! revision=$(get_revision_from_metrics "${client_url}" "${seconds}"); then
+      revision=$(retry_once get_revision_from_peer_port "${peer_url}" "${seconds}") || revision='unknown'
     fi
     echo "running ${revision} ${voters} ${has_leader}"
   else
-    echo "${api_state/silent/unknown}"
+    echo unknown
   fi
 }
 
@@ -3249,11 +3275,10 @@ jq_summarize_records() {
 # ==== 5. State ========================================================================================================
 
 # == run-directory.sh
-# Each recovery has a directory on each host, RUN_DIR. These functions choose it, and record progress in it.
+# Each recovery has a directory on each host, RUN_DIR. These functions choose it and create it.
 
-# Succeeds if the named marker file exists in RUN_DIR. Each marker file records one fact. To learn how far a recovery
-# has come, use get_recovery_state instead.
-has_marker_file() {
+# Succeeds if the named file exists in RUN_DIR. To learn how far a recovery has come, use get_recovery_state instead.
+has_recovery_file() {
   local name="$1"
   [[ -e "${RUN_DIR}/${name}" ]]
 }
@@ -3298,7 +3323,7 @@ select_current_recovery_dir() {
   if [[ "${RUN_DIR}" != "plan-recovery/${PLAN}"-* ]]; then select_latest_recovery_dir; fi
 }
 
-has_finished_phase_4() { has_finished_job "${RUN_DIR}" start; }
+has_finished_phase_4() { has_recorded_step start; }
 
 # Extracts the recovery host from a recovery's name or ID, which has the form CLUSTER-HOST-DIGEST-N[.SUFFIX].
 get_host_of_recovery() {
@@ -3326,6 +3351,50 @@ has_backup_timer() { [[ -e "/etc/systemd/system/plan-${CLUSTER}-${HOST}-snapshot
 is_missing_timers() {
   local state="$1"
   [[ "${state}" == 'pending' ]] || { [[ "${state}" == 'installed' ]] && ! has_backup_timer; }
+}
+
+# ==== 5. State ========================================================================================================
+
+# == steps.sh
+# The record of finished steps: the file `steps` in a recovery's directory. It lets an interrupted script continue.
+# Each line is `STEP TIME [RESULT]`, or `STEP forgotten` if the step has to run again. A later line replaces an earlier
+# one. A script that finishes is recorded under the name of its job, such as `restore`.
+
+# Succeeds if the record has the given step.
+has_recorded_step() {
+  local name="$1"
+  local -A RECORDED
+  load_step_record || abort
+  [[ -n "${RECORDED["${name}"]:-}" ]]
+}
+
+# Reads the record in RUN_DIR into RECORDED, which maps each step to `TIME [RESULT]`. The caller declares that array.
+load_step_record() {
+  local name entry
+  RECORDED=()
+  load_steps_of_earlier_release || return
+  if [[ ! -e "${RUN_DIR}/steps" ]]; then return 0; fi
+  while read -r name entry; do
+    case "${entry}" in
+      '') ;; # a power cut has torn this line
+      [0-9]*) RECORDED["${name}"]="${entry}" ;;
+      *) RECORDED["${name}"]='' ;;
+    esac
+  done <"${RUN_DIR}/steps"
+}
+
+# Earlier releases left one file for each step, such as 05-remove-host-2-on-host-1.sh.done. Adds those steps to RECORDED.
+load_steps_of_earlier_release() {
+  local file name
+  local -A renamed=([clear]='client-clear' [restart]='client-restart' ['start-clients']='clients' [returned]='reattach'
+    [closed]='verify')
+  for file in "${RUN_DIR}"/{*.sh.done,started,cleared,joining,returned,closed,superseded,quorum-intact} \
+    "${RUN_DIR}"/{new-machine,new-node,deploying,from-backup}; do
+    if [[ ! -e "${file}" ]]; then continue; fi
+    name="${file##*/}"
+    if [[ "${name}" =~ ^([0-9]+-)?(.+)-on-"${HOST:-}"\.sh\.done$ ]]; then name="${BASH_REMATCH[2]}"; fi
+    RECORDED["${renamed["${name}"]:-${name}}"]=$(get_modification_time "${file}") || return
+  done
 }
 
 # ==== 6. Quorum =======================================================================================================
@@ -3384,29 +3453,9 @@ probe_quorum_of_running_voters() {
 # ==== 5. State ========================================================================================================
 
 # == progress.sh
-# Works out how far a recovery has come on this host, from the marker files in the recovery's directory.
-# A stage leaves several marker files, and any one of them is enough. Deleting one by accident therefore does not make a
-# script repeat the stage. The file names that earlier releases used count too.
-
-# Succeeds if a recovery's directory shows that any of the given jobs (scripts, like `verify`) finished for this host.
-has_finished_job() {
-  local directory="$1" job
-  for job in "${@:2}"; do
-    if has_finished_job_for "${HOST}" "${directory}" "${job}"; then return 0; fi
-  done
-  return 1
-}
-
-# Succeeds if a job (a kind of script) has finished for the given host, and so has left the file JOB.HOST.done. Earlier
-# releases named that file after the script, as in 05-remove-host-2-on-host-1.sh.done.
-has_finished_job_for() {
-  local host="$1" directory="$2" job="$3"
-  local script="${job#client-}"
-  if [[ "${job}" == 'clients' ]]; then script='start-clients'; fi
-  if [[ "${host}" != "${HOST}" ]]; then script+="-${host}"; fi
-  has_any_file "${directory}/${job}.${host}.done" \
-    "${directory}"/{,[0-9][0-9]{,[0-9]{,[0-9]}}-}"${script}-on-${HOST}.sh.done"
-}
+# Works out how far a recovery has come on this host, from its record of finished steps.
+# Two facts count even if the record lacks them: the original data has been set aside, and the start guard is open. A
+# power cut can come between a change and its line in the record, and the record may have been deleted by accident.
 
 # Prints the state of the recovery in a directory. The state is normally the furthest stage that the recovery has
 # reached (see get_recovery_stage). These special states take precedence:
@@ -3415,17 +3464,19 @@ has_finished_job_for() {
 #   rolling-back    a rollback has begun
 #   rolled-back     the rollback has finished
 get_recovery_state() {
-  local directory="$1"
-  if [[ -e "${directory}/quorum-intact" ]]; then
+  local RUN_DIR="$1"
+  local -A RECORDED
+  load_step_record || return
+  if [[ -n "${RECORDED['quorum-intact']:-}" ]]; then
     echo quorum-intact
-  elif [[ -e "${directory}/superseded" ]]; then
+  elif [[ -n "${RECORDED[superseded]:-}" ]]; then
     echo superseded
-  elif has_finished_job "${directory}" undo || [[ "${directory##*/}" == *.undone* ]]; then
+  elif [[ -n "${RECORDED[undo]:-}" || "${RUN_DIR##*/}" == *.undone* ]]; then
     echo rolled-back
-  elif [[ -e "${directory}/undone" ]]; then
+  elif [[ -e "${RUN_DIR}/undone" ]]; then
     echo rolling-back
   else
-    get_recovery_stage "${directory}"
+    get_recovery_stage "${RUN_DIR}"
   fi
 }
 
@@ -3434,20 +3485,21 @@ get_recovery_state() {
 #   on the recovery host   none, begun, restored, started (the restored cluster may have accepted writes), finished
 #   on any other host      none, begun, cleared (the host has set its old etcd data aside), rejoined
 get_recovery_stage() {
-  local directory="$1"
-  if has_finished_job "${directory}" verify || [[ -e "${directory}/closed" ]]; then
+  local RUN_DIR="$1"
+  local -A RECORDED
+  load_step_record || return
+  if [[ -n "${RECORDED[verify]:-}" ]]; then
     echo finished
-  elif [[ -e "${directory}/started" ]] || has_finished_job "${directory}" start \
-    || has_allowed_restored_etcd_start "${directory}"; then
+  elif [[ -n "${RECORDED[started]:-}${RECORDED[start]:-}" ]] || has_allowed_restored_etcd_start "${RUN_DIR}"; then
     echo started
-  elif has_finished_job "${directory}" reattach join client-clear client-restart \
-    || [[ -e "${directory}/returned" ]]; then
+  elif [[ -n "${RECORDED[reattach]:-}${RECORDED[join]:-}" ]] \
+    || [[ -n "${RECORDED['client-clear']:-}${RECORDED['client-restart']:-}" ]]; then
     echo rejoined
-  elif [[ -e "${directory}/cleared" ]]; then
+  elif [[ -n "${RECORDED[cleared]:-}" ]]; then
     echo cleared
-  elif [[ -e "${directory}/before/etcd" ]] || has_finished_job "${directory}" restore rewrite; then
+  elif [[ -n "${RECORDED[restore]:-}${RECORDED[rewrite]:-}" || -e "${RUN_DIR}/before/etcd" ]]; then
     echo restored
-  elif has_any_file "${directory}"/{id,before} || has_finished_job "${directory}" prepare; then
+  elif [[ -n "${RECORDED[prepare]:-}" ]] || has_any_file "${RUN_DIR}"/{id,before}; then
     echo begun
   else
     echo none
@@ -3456,7 +3508,7 @@ get_recovery_stage() {
 
 # Succeeds if this is the recovery host, and phase 4 has allowed its Control Plane to start. Two things must exist:
 #   joined/RECOVERY_ID   the directory that the start guard requires. Phase 4 creates it, but so does a rejoining host
-#   source               a marker file that only the recovery host has
+#   source               a file that only the recovery host has
 has_allowed_restored_etcd_start() {
   local directory="$1"
   [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
@@ -3466,10 +3518,13 @@ has_allowed_restored_etcd_start() {
 # are compared by modification time, because their numbers restart at 1 on a rebuilt recovery host.
 get_current_recovery_dir() {
   local parent="$1"
-  local directory current=''
-  for directory in "${parent}"/*-[0-9]*; do # avoids snapshots/, which may be a network mount that hangs
-    if [[ ! -e "${directory}/id" || -e "${directory}/superseded" ]]; then continue; fi
-    if [[ -z "${current}" || "${directory}/id" -nt "${current}/id" ]]; then current="${directory}"; fi
+  local RUN_DIR current=''
+  local -A RECORDED
+  for RUN_DIR in "${parent}"/*-[0-9]*; do # avoids snapshots/, which may be a network mount that hangs
+    if [[ ! -e "${RUN_DIR}/id" ]]; then continue; fi
+    load_step_record || return
+    if [[ -n "${RECORDED[superseded]:-}" ]]; then continue; fi
+    if [[ -z "${current}" || "${RUN_DIR}/id" -nt "${current}/id" ]]; then current="${RUN_DIR}"; fi
   done
   printf '%s\n' "${current}"
 }
@@ -3483,6 +3538,15 @@ is_recovery_in_state() {
 
 # Succeeds if the recovery in RUN_DIR cannot be continued: it was rolled back or superseded, or restored nothing.
 is_recovery_abandoned() { is_recovery_in_state rolling-back rolled-back superseded quorum-intact; }
+
+# Succeeds if the furthest stage that the current recovery has reached, such as `restored`, is one of the arguments.
+has_recovery_stage() {
+  local stage
+  stage=$(get_recovery_stage "${RUN_DIR}") || abort
+  is_one_of "${stage}" "$@"
+}
+
+has_started_restored_cluster() { has_recovery_stage started finished; }
 
 # ==== 4. Service ======================================================================================================
 
@@ -3539,7 +3603,7 @@ load_lost_host_decisions() {
   local entry entries=''
   declare -gA LOST_HOST_ACTION_OF=()
   if is_restoring_etcd; then
-    if has_marker_file fates; then entries=$(<"${RUN_DIR}/fates"); fi
+    if has_recovery_file fates; then entries=$(<"${RUN_DIR}/fates"); fi
   elif [[ "${record}" == open* ]]; then
     entries="${record#open}"
   fi
@@ -4132,9 +4196,10 @@ confirm_fencing() {
   done
 }
 
-# ==== 21. Making the restore plan =====================================================================================
+# ==== 21. The restore plan ============================================================================================
 # Turns what check.sh has observed into the restore plan, which the operator confirms before phase 1. Bash only collects
-# the facts. One jq program derives every decision from those facts, and from nothing else.
+# the facts. One jq program derives every decision from those facts, and from nothing else. Before each later phase,
+# guards verify that the plan still fits.
 
 # == plan.sh
 

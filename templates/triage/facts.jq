@@ -36,30 +36,31 @@ def clock_skew($probe):
   [(first_match($probe; "^date: (.*) GMT") | strings | strptime("%a, %d %b %Y %H:%M:%S") | mktime)
     - (fields($probe).received | numbers) | fabs][0];
 
-# Classifies the etcd member at one address. server_finding in findings.jq says what each state means.
-# Only a successful health check or API request proves quorum. A reported leader does not, because a learner
-# keeps reporting a leader that is gone.
+# Names the state that probe_etcd_member has found at one address, or the reason why it has found none.
+# server_finding in findings.jq says what each name means. A leader in the metrics does not prove quorum,
+# because a learner keeps reporting a leader that is gone.
 def member_state($row; $api):
   fields("client.\($row)").port as $client_port | fields("peer.\($row)") as $peer | fields("metrics.\($row)") as $metrics
-  | [bodies("client.\($row)") | objects] as [$health, $member_list]
+  | ((.["member.\($row)"][-1] // "") / " ") as [$state, $revision, $_, $has_leader]
+  | [bodies("client.\($row)") | objects] as [$member_list]
   | [bodies("peer.\($row)") | arrays] as [$members]
   | [$client_port, $peer.port, $api.apiPort] as $ports
   | ($metrics | {memberId, raftIndex, committed, keys, databaseBytes}) + {
-      etcd: (if $api.api == "200" or $health.health == "true" then "leader"
+      etcd: (if $api.api == "200" or $state == "serving" then "leader"
         elif $metrics.hasLeader == 1 then "unsettled"
-        elif $metrics.hasLeader == 0 or $health.reason == "RAFT NO LEADER" then "no-leader"
-        elif $members != null then "peer-only"
+        elif $state == "running" and $has_leader == "no" then "no-leader"
+        elif $state == "running" and $members != null then "peer-only"
         elif any($ports[]; . == null) then
           if any(timed_out("client.\($row)", "peer.\($row)", "api.\($row)"); .) then "none" else "broken" end
         elif all($ports[]; . == "unreachable") then "silent"
         elif all($ports[]; . != "open") or $api.api == "409" then "closed"
         elif $has_certificates | not then "unasked"
-        elif timed_out("client.\($row)") then "mute"
+        elif timed_out("client.\($row)") or timed_out("member.\($row)") then "mute"
         else "broken" end),
       detail: first_match("client.\($row)"; "^((?:curl|timeout|.*: connect): .*)"),
       peerPort: $peer.port,
       clusterId: cluster_id("peer.\($row)"),
-      revision: ($metrics.revision // [bodies("peer.\($row)") | objects][0].header.revision),
+      revision: ($metrics.revision // [select($state == "running") | $revision | parse_value | numbers][0]),
       raftTerm: [$member_list.header.raft_term | values | tonumber][0],
       clockGap: clock_skew("client.\($row)"),
       members: [($members // $member_list.members // [])[] | {name, peerURLs, clientURLs}],

@@ -1,13 +1,15 @@
 # The network probes of triage.sh. A probe's name, such as api.2, ends with the index of its address in ENDPOINTS.
+# Whether an etcd member has a leader comes from probe_etcd_member, as in a recovery. The rest adds details to the report.
 
 start_network_probes() {
   local row mode api_url client_url peer_url
   for row in "${!ENDPOINTS[@]}"; do
     read -r _ mode _ _ api_url client_url peer_url _ <<<"${ENDPOINTS[row]}"
     if [[ "${mode}" == 'server' ]]; then
-      start_probe "client.${row}" collect_health "${client_url}"
+      start_probe "member.${row}" collect_member_state "${client_url}" "${peer_url}"
+      start_probe "client.${row}" collect_term_and_time "${client_url}"
       start_probe "metrics.${row}" collect_metrics "${client_url}"
-      start_probe "peer.${row}" collect_membership "${peer_url}" "${SCRATCH}/probes/metrics.${row}"
+      start_probe "peer.${row}" collect_membership "${peer_url}"
     elif ((row >= 100)); then
       continue # client hosts do not count towards quorum, and too many probes would slow down those of the servers
     fi
@@ -37,14 +39,20 @@ collect_api_status() {
   api_request "${LIMIT}" -o /dev/null -w 'http %{http_code}\n' "${url}/v1/hosts"
 }
 
-# Prints an etcd member's health, its member list, and the local time, for comparing the two hosts' clocks.
-collect_health() {
+collect_member_state() {
+  local client_url="$1" peer_url="$2"
+  local listening
+  listening=$(get_listening_endpoints "${LIMIT}" "${client_url}" "${peer_url}")
+  if [[ -n "${listening}" ]]; then probe_etcd_member "${client_url}" "${peer_url}" "${LIMIT}"; fi
+}
+
+# Requests an etcd member's member list, which needs neither a leader nor a login. The response has the raft term and the
+# member's time. The local time follows, for comparing the two hosts' clocks.
+collect_term_and_time() {
   local url="$1"
   require_open_port "${url}"
-  etcd_http_request "${LIMIT}" -S --include "${url}/health?exclude=NOSPACE&exclude=CORRUPT"
+  etcd_http_request "${LIMIT}" -S --include --data-binary '{"linearizable": false}' "${url}/v3/cluster/member/list"
   date '+%nreceived %s'
-  # Request the member list to get the raft term from its header. This request needs neither a leader nor a login.
-  etcd_http_request "${LIMIT}" --data-binary '{"linearizable": false}' "${url}/v3/cluster/member/list"
 }
 
 collect_metrics() {
@@ -63,16 +71,9 @@ filter_metrics() {
     -e 's/^etcd_server_id{server_id=\("[0-9a-f]*"\)}.*/memberId \1/p'
 }
 
-# Asks an etcd member's peer port for the member list, and if necessary for the revision.
+# Asks an etcd member's peer port for the members' URLs. The response's header has the cluster ID.
 collect_membership() {
-  local url="$1" metrics_file="$2"
+  local url="$1"
   require_open_port "${url}"
   etcd_http_request "${LIMIT}" --http1.1 --include "${url}/members"
-  # The hashkv request also returns the revision, but makes the member hash all of its keys. So send it only if the
-  # metrics have not arrived after a short wait.
-  sleep 0.5
-  if [[ ! -s "${metrics_file}" ]]; then
-    echo
-    etcd_http_request "${LIMIT}" --http1.1 -X GET --data-binary '{}' "${url}/members/hashkv"
-  fi
 }

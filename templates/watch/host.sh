@@ -196,9 +196,11 @@ check_blocked_promotions() {
 # Warns about an unfinished recovery, because some servers may not have rejoined the cluster yet. Those servers may
 # still have their old etcd data, and only the start guard keeps them from starting with it.
 check_for_unfinished_recovery() {
-  local directory state='none' unfinished=0
-  directory=$(get_current_recovery_dir plan-recovery)
-  if [[ -n "${directory}" ]]; then state=$(get_recovery_state "${directory}"); fi
+  local directory state unfinished=0
+  if ! directory=$(get_current_recovery_dir plan-recovery) || ! state=$(get_recovery_state "${directory:-/nonexistent}"); then
+    add_check_result "${UNKNOWN}" 'could not read whether a recovery is unfinished'
+    return
+  fi
   if is_one_of "${state}" begun restored started cleared rolling-back; then
     unfinished=1
     add_check_result "${WARNING}" "recovery ${directory##*/} is unfinished (${state}): run bash recover.sh --status on ${HOST}"

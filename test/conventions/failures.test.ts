@@ -84,10 +84,10 @@ test('a read in a condition has a branch for its failure, unless that takes the 
     'is_unknown_swarm_node', // it goes on to read the error
     'list_stack_environment', // find_file_locally_or_in_backup starts no program, and fails only if there is no such file
     'list_unresolved_instances', // it goes on to read the error
+    'probe_etcd_member', // the revision is asked for in another way
     'probe_host_health', // the host's API is asked instead
     'probe_member_health', // the member is not reported healthy, and the wait asks again
     'probe_remote_control_plane', // the service is not reported stopped
-    'probe_server_at_urls', // the revision is asked for in another way
     'query_held_node_instances', // the node stays held either way, and only the advice differs
     'record_unchecked_nodes', // the operator is told to check the node
     'require_bundled_tool_checksums', // the tools are hashed again
@@ -98,7 +98,11 @@ test('a read in a condition has a branch for its failure, unless that takes the 
 
 test('no function prints a word in place of failing', () => {
   const printing = functions.filter(({ text }) => /\becho '?(unknown|null)\b/u.test(text));
-  expect(printing.map(({ name }) => name)).toEqual(['format_time_since', 'get_backup_age']); // both only describe a backup's age
+  expect(printing.map(({ name }) => name)).toEqual([
+    'probe_etcd_member', // such a member may have a leader, which stops a recovery
+    'format_time_since', // it only describes a backup's age
+    'get_backup_age', // likewise
+  ]);
 });
 
 const checkEach =

@@ -55,9 +55,9 @@ test('an API error does not make deployed databases look new', async () => {
 });
 
 test('a database that was deleted after the backup is deleted again only if nothing of it is deployed', async () => {
-  const { cluster, run, write } = await startHost();
+  const { cluster, run, recordStep } = await startHost();
   const forget = () => run('re-add-host-1', '--apply', '--delete-database', 'db1');
-  write('plan-recovery/run/from-backup');
+  recordStep('from-backup');
   expectExit(await forget(), 0, 'Already done');
   for (const instance of cluster.database.instances) instance.state = 'stopped';
   cluster.docker = {
@@ -71,8 +71,8 @@ test('a database that was deleted after the backup is deleted again only if noth
 });
 
 test('a database that is newer than the recovery is not taken for one that the backup lists', async () => {
-  const { cluster, run, write } = await startHost();
-  write('plan-recovery/run/from-backup');
+  const { cluster, run, recordStep } = await startHost();
+  recordStep('from-backup');
   for (const instance of cluster.database.instances) instance.state = 'stopped';
   cluster.database.created_at = '2100-01-01T00:00:00Z';
   for (const option of ['--restore-database', '--delete-database']) {

@@ -192,6 +192,12 @@ const verdict = describeObject({
   is_unfinished: [flag, 'The comparison has run out of time.'],
 });
 
+const schemaDifference = z.strictObject({
+  object: text,
+  part: text,
+  variants: z.array(z.strictObject({ value: text.nullable(), nodes: names })),
+});
+
 const gap = describeObject({
   node: [text, 'The node that lacks something.'],
   kind: [text, 'What it lacks, such as a set or a sequence.'],
@@ -233,11 +239,11 @@ export const databaseFacts = describeObject({
   postponed_hosts: [names, 'The hosts that are back, and still lack replicas or services.'],
   is_being_rebuilt: [flag, 'The scripts have closed one of its nodes.'],
   drift: [z.array(gap), 'What a node lacks compared with its saved metadata or its peers.'],
-  schema_differences: [names, 'How the schemas of its nodes differ.'],
+  schema_differences: [z.array(schemaDifference), 'How the schemas of its nodes differ.'],
   schema_id: [text, 'The ID that approves those differences.'],
   accepted_differences: [names, 'The differences that have been approved.'],
   accepted_findings: [names, 'The identities of the findings that the operator has accepted.'],
-  earlier_differences: [names, 'The differences at the previous look.'],
+  earlier_differences: [z.array(schemaDifference), 'The differences at the previous look.'],
   notes: [names, 'The repair notes on this host, each with its time.'],
   remote_notes: [byName(text), 'The repair notes that other hosts have left in etcd.'],
   losses: [z.array(loss), 'The commits that nodes are known to have missed.'],

@@ -1,7 +1,15 @@
 // Runs emitted scripts as host-1 of the recorded cluster, on a clock that only advances when they sleep.
 
 import { once } from 'node:events';
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  appendFileSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { createServer, type RequestListener } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -117,9 +125,13 @@ export async function startHost(orchestrator: Site['orchestrator'] = 'swarm') {
     mkdirSync(dirname(join(directory, path)), { recursive: true });
     writeFileSync(join(directory, path), content);
   }
+  function recordStep(step: string, time = Math.floor(Date.now() / 1000)): void {
+    mkdirSync(join(directory, 'plan-recovery/run'), { recursive: true });
+    appendFileSync(join(directory, 'plan-recovery/run/steps'), `${step} ${time}\n`);
+  }
   write('clock', '0');
   write('port', String(port));
-  write('plan-recovery/run/started');
+  recordStep('started');
   write('instances/db1-n1-689qacsi/data/PG_VERSION');
   mkdirSync(join(directory, 'bin'));
   for (const tool of ['etcdctl', 'docker', 'psql', 'pg_dump']) {
@@ -184,6 +196,7 @@ export async function startHost(orchestrator: Site['orchestrator'] = 'swarm') {
     port,
     read,
     write,
+    recordStep,
     loseInstanceData: () => rmSync(join(directory, 'instances'), { recursive: true }),
     directory,
     /** The installed jq may be 1.6, which is slow to start but must work too. */

@@ -501,7 +501,7 @@ test('refuses a host that has not joined', async () => {
 });
 
 test('rebuilds the node of the recovery host only if its data is gone', async () => {
-  const { cluster, run, loseInstanceData, write } = await startHost();
+  const { cluster, run, loseInstanceData, recordStep } = await startHost();
   cluster.samples = [readRecording('healthy-three-nodes')];
   cluster.progress = { n2: { n1: 5 }, n3: { n1: 5 } };
   expectExit(await run('re-add-host-1'), 0, 'Already done');
@@ -509,8 +509,8 @@ test('rebuilds the node of the recovery host only if its data is gone', async ()
   cluster.overrides.set('GET /v1/openapi.json', [404, {}]);
   expectExit(await run('re-add-host-1', '--apply'), 78, 'add --data-lost db1');
   // A machine that was new in a recovery that has finished may have an unmounted disk like any other.
-  write('plan-recovery/run/new-machine');
-  write('plan-recovery/run/verify.host-1.done');
+  recordStep('new-machine');
+  recordStep('verify');
   expectExit(await run('re-add-host-1', '--apply'), 78, 'add --data-lost db1');
   expectExit(await run('re-add-host-1', '--apply', '--data-lost', 'db1'), 78, '--writes-paused');
   expectExit(

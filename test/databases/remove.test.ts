@@ -114,11 +114,11 @@ test('--also leaves a host that is up in its databases', async () => {
 });
 
 test('a new recovery host leaves in the same update, and no other does', async () => {
-  const { cluster, remove, loseInstanceData, write } = await loseHost2();
+  const { cluster, remove, loseInstanceData, recordStep } = await loseHost2();
   loseInstanceData();
   expectExit(await remove('--data-lost', 'db11'), 78, 'add --data-lost db1');
   expect(cluster.changes).toEqual([]);
-  write('plan-recovery/run/new-machine');
+  recordStep('new-machine');
   expectExit(await remove(), 0, 'db1 has no data on host-1', 'dropping n1, n2');
   expect(cluster.changes).toEqual([`${update}&remove_host=host-1`, removal]);
 });

@@ -70,11 +70,11 @@ test.each([
   ['recently', 150, /Waiting 1\d\d s/u],
   ['before the clock was set back', -9000, /Waiting 302 s/u],
 ])('leases get one TTL to expire after a restart %s', async (_, age, expected) => {
-  const { cluster, call, write, directory } = await startHost();
+  const { cluster, call, write, directory, recordStep } = await startHost();
   cluster.etcd.set('/patroni/db1:n1/config', '{}');
   cluster.etcd.set('/patroni/db1:n2/config', '{"ttl": 300}');
   write('plan-recovery/run/restarted.host-2');
-  utimesSync(`${directory}/plan-recovery/run/started`, 0, 0);
+  recordStep('started', 1);
   utimesSync(`${directory}/plan-recovery/run/restarted.host-2`, 0, Date.now() / 1000 - age);
   expectExit(await call('verify', 'verify_databases'), 0, expected);
 });

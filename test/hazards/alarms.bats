@@ -40,7 +40,7 @@ back_up_during_alarm() {
   assert_failure 78
   assert_output --partial '/root/bare.db contains a CORRUPT alarm'
   assert_not_ran 'alarm disarm'
-  assert [ ! -e "$(run_dir host-1)/started" ]
+  refute has_step host-1 started
 }
 
 @test "after a CORRUPT alarm that names no member, the host's data is used only if the operator names it" {

@@ -126,7 +126,7 @@ done
 
 @test "overlay networking is checked again later, because the operator may have revived the Swarm by hand" {
   world_before "${verify}"
-  rm -- "$(run_dir host-1)/start.host-1.done"
+  erase_step host-1 start
   fault 'ss *:7946' answer ''
   refused 75 "Docker's overlay networking is down" "${verify}"
   fails 75 "Docker's overlay networking is down" "${start}"
@@ -157,7 +157,7 @@ done
 @test "after the service has started, a Swarm without a leader is reported with the way out" {
   local script
   world_before "${verify}"
-  rm -- "$(run_dir host-1)/start.host-1.done"
+  erase_step host-1 start
   set_state host/host-1/swarm leaderless
   for script in "${start}" "${verify}"; do
     refused 75 'the Swarm has no leader' "${script}"

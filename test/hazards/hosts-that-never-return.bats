@@ -32,7 +32,7 @@ load ../scripts/case
 @test "a planned removal that was interrupted at its end is not repeated after the host has joined" {
   local script='guide-rejoin/host-1/5-remove.sh:host-3'
   world_after "${script}"
-  rm -- "$(run_dir host-1)/remove.host-3.done"
+  erase_step host-1 remove-host-3
   applied "${script}"
   apply_script host-3/6-join.sh
   already_done "${script}"

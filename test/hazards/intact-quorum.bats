@@ -25,3 +25,14 @@ setup() {
   fault 'etcdctl * get *plan-recovery' fail '1 context deadline exceeded'
   refused_with 75 'could not tell whether host-3 serves the same cluster' "${remove}" --quorum-intact
 }
+
+@test "with quorum, no host is removed while a slow server may lead another cluster" {
+  fault 'curl *192.168.104.3:2379/*' hang
+  fault 'curl *192.168.104.3:3000/*' hang
+  allowed "${remove}" --quorum-intact # its peer port shows that it is in this cluster
+  fault 'curl *192.168.104.3:2380/members' answer '[{"name":"host-3"}]'
+  refused_with 75 'could not tell whether host-3 serves the same cluster' "${remove}" --quorum-intact
+  clear_faults
+  fault 'curl *192.168.104.3:*' hang
+  refused_with 75 'could not tell whether host-3 serves the same cluster' "${remove}" --quorum-intact
+}

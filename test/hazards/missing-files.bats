@@ -83,40 +83,50 @@ in_run() {
   assert_refuses 78 'host-2 is a voting member'
 }
 
-@test "phases 1 to 4 stay done without their markers" {
+@test "phases 1 to 4 stay done without the record of steps" {
   world_after "${reattach}"
-  assert_harmless_without host-1 "$(in_run host-1 started)" "${prepare#*/}"
+  assert_harmless_without host-1 "$(in_run host-1 steps)" "${prepare#*/}"
   assert_output --partial 'Already done'
-  assert_harmless_without host-1 "$(in_run host-1 "rewrite.host-1.done")" "${rewrite#*/}"
+  assert_harmless_without host-1 "$(in_run host-1 steps)" "${rewrite#*/}"
   assert_output --partial 'Already done'
   assert_harmless_without host-1 "$(in_run host-1 restore-plan.json)" "${start#*/}"
   assert_output --partial 'Already done'
 }
 
+@test "after a recovery, no script does harm without the record of steps" {
+  local host
+  local -a scripts
+  world_after "${verify}"
+  for host in host-1 host-2; do
+    mapfile -t scripts < <(list_scripts_on "${host}")
+    assert_harmless_without "${host}" "$(in_run "${host}" steps)" "${scripts[@]}"
+  done
+}
+
 @test "a rollback is refused if there is no original data to return to, or no way to verify it" {
   world_after "${start}"
-  mv -- "$(run_dir host-1)/prepare.host-1.done" "${BATS_TEST_TMPDIR}/"
+  mv -- "$(run_dir host-1)/steps" "${BATS_TEST_TMPDIR}/"
   refused_with 78 'the original data cannot be verified' "${undo}" --drop-writes-since-restore
-  mv -- "${BATS_TEST_TMPDIR}/prepare.host-1.done" "$(run_dir host-1)"
+  mv -- "${BATS_TEST_TMPDIR}/steps" "$(run_dir host-1)"
   rm -r -- "$(run_dir host-1)/before"
   refused_with 78 'before/etcd has been deleted' "${undo}" --drop-writes-since-restore
 }
 
-@test "on a stopped host that has lost its markers, a rollback asks the other servers" {
+@test "on a stopped host that has lost its record of steps, a rollback asks the other servers" {
   world_after "${verify}"
   stop_container host-1
-  rm -r -- "$(run_dir host-1)"/{started,*.done} "$(here plan-recovery/joined)"
+  rm -r -- "$(run_dir host-1)"/steps "$(here plan-recovery/joined)"
   refused_with 78 'host-2 is serving the restored cluster' "${undo}" --drop-writes-since-restore
 }
 
-@test "a finished rollback that has lost its marker does not stop the old cluster" {
+@test "a finished rollback that has lost its record of steps does not stop the old cluster" {
   local host
   world_before "${reattach}"
   applied "${undo}" --drop-writes-since-restore
   for host in host-1 host-2; do in_world scale_service "control-plane_${host}" 1; done
   in_world schedule_tasks
   settle
-  assert_harmless_without host-1 "$(in_run host-1 "undo.host-1.done")" rollback.sh
+  assert_harmless_without host-1 "$(in_run host-1 steps)" rollback.sh
   assert_ended 0
 }
 

@@ -20,8 +20,8 @@ reboot_and_rerun() {
 }
 
 get_outcome() {
-  # An unplanned removal can be repeated, so nothing reads its marker.
-  fingerprint | lasting | grep -vF "remove.host-2.done"
+  # An unplanned removal can be repeated, so nothing reads its step.
+  fingerprint | lasting | grep -v '^step .* remove-host-2$'
   members_now
 }
 

@@ -47,7 +47,7 @@ load ../scripts/case
   lose_hosts host-2
   rm -r -- "$(here plan-recovery)"
   recovered host-1 'Log in to host-2' "${fenced[@]}"
-  assert [ -e "$(run_dir host-1 1)/started" ]
+  assert has_step host-1 started
   switch_on host-2
   assert_equal "$(get_state host/host-2/cp)" off
   applied "${reattach}"

@@ -36,7 +36,7 @@ setup() {
   fails 78 'host-2 has newer data' "${prepare}" "${fenced[@]}"
   assert_not_ran 'M host-1 docker'
   assert_same_data_tree host-1
-  refute compgen -G "$(here plan-recovery)/*/prepare.host-1.done"
+  refute has_step host-1 prepare
 }
 
 @test "survivors with the same or older data are no obstacle" {

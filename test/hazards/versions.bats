@@ -20,7 +20,7 @@ set_version() { fault "curl * -f http://$1:3000/v1/version" answer "{\"version\"
   assert_fix '--allow-upgrade'
   recover host-1 --yes "${fenced[@]}" "${from[@]}" --allow-upgrade
   assert_output --regexp 'WARNING: .*upgrades the data irreversibly'
-  assert [ -e "$(run_dir host-1)/started" ]
+  assert has_step host-1 started
 }
 
 @test "a host of an older release does not join, and one of a newer release only on request" {

@@ -230,7 +230,7 @@ async function verifyListeners(cluster: Cluster, host: Host, baseline: Baseline)
 
 /**
  * Every original file still exists, moved or copied if not in place. Only the
- * plan and the record of phase 1 are rewritten.
+ * plan and the record of steps change.
  */
 async function verifyKept(host: Host, before: readonly FileMark[]): Promise<string> {
   const now = await dataFiles(host);
@@ -238,7 +238,7 @@ async function verifyKept(host: Host, before: readonly FileMark[]): Promise<stri
   const contents = new Set(now.map((file) => file.sha256).filter((sum) => sum !== null));
   const gone = before.filter(
     ({ path, identity, sha256 }) =>
-      !/^plan-recovery\/(seal|[^/]+\/(restore-plan\.json|prepare\..*\.done))$/u.test(path) &&
+      !/^plan-recovery\/(seal|[^/]+\/(restore-plan\.json|steps))$/u.test(path) &&
       !identities.has(identity) &&
       !(sha256 !== null && contents.has(sha256)),
   );

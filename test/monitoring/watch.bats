@@ -224,10 +224,11 @@ END
 @test "a recovery is a warning until it is finished" {
   local directory="${data}/plan-recovery/acme-host-1-0123456789ab-1"
   mkdir "${directory}"
-  touch "${directory}"/{id,started}
+  touch "${directory}/id"
+  echo 'started 1' >"${directory}/steps"
   assert_status_line 1 'recovery acme-host-1-0123456789ab-1 is unfinished \(started\)'
   assert_metric recovery_unfinished 1
-  touch "${directory}/verify.host-1.done"
+  echo 'verify 2' >>"${directory}/steps"
   assert_metric recovery_unfinished 0
 }
 

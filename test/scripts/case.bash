@@ -38,6 +38,16 @@ run_dir() {
   printf '%s\n' "$(data_path "$1" plan-recovery)"/*-????????????-"${2:-1}"
 }
 
+# has_step HOST STEP [NUMBER]: the host's record of that recovery has the step.
+has_step() {
+  list_recorded_steps "$(run_dir "$1" "${3:-1}")/steps" | grep -qxF -- "$2"
+}
+
+# erase_step HOST STEP makes it look as if the host had never recorded the step.
+erase_step() {
+  sed -i "/^$2 /d" "$(run_dir "$1")/steps"
+}
+
 get_state() {
   cat -- "${WORLD}/state/$1"
 }

@@ -36,7 +36,8 @@ load case
 
 @test "a host that votes, or may vote, but has not registered yet is not stopped" {
   world_after "${join}"
-  rm -- "$(run_dir host-2)"/*.done "${WORLD}/state/record/host-2"
+  erase_step host-2 join
+  rm -- "${WORLD}/state/record/host-2"
   refused 75 'host-2 is already a voting member' "${join}"
   fault 'etcdctl *member list' hang
   fault 'curl */members' hang

@@ -23,7 +23,7 @@ load case
 salvage_fails() {
   fails "$1" "$2" "${prepare}" "${fenced[@]}"
   assert_not_ran 'M host-1 docker'
-  refute compgen -G "$(here plan-recovery)/*/prepare.host-1.done"
+  refute has_step host-1 prepare
   assert [ ! -e "$(run_dir host-1)/copy" ]
   clear_faults
 }

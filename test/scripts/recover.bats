@@ -126,7 +126,7 @@ load case
   refused 78 'quorum is not lost' before-the-incident/host-1/1-prepare.sh
   lose_hosts host-2 host-3
   recovered host-1 'Log in to host-2' "${fenced[@]}"
-  assert [ -e "$(run_dir host-1 2)/started" ]
+  assert has_step host-1 started 2
 }
 
 # bats test_tags=exhaustive

@@ -1,21 +1,47 @@
 #!/usr/bin/env bats
-# The state of a recovery, given the files in its directory. The manual has the same table.
+# The state of a recovery, given its record of steps and the files in its directory.
 bats_require_minimum_version 1.5.0
 bats_load_library bats-support
 bats_load_library bats-assert
 
 setup() {
   local library="${BATS_TEST_DIRNAME}/../../templates/functions"
-  # shellcheck source=templates/functions/01-base/data-directory.sh
-  source "${library}/01-base/data-directory.sh"
-  # shellcheck source=templates/functions/05-state/progress.sh
-  source "${library}/05-state/progress.sh"
-  HOST='a'
+  local file
+  for file in "${library}"/{01-base/{data-directory,files,failures,time},05-state/{steps,progress}}.sh; do
+    # shellcheck source=/dev/null
+    source "${file}"
+  done
+  # shellcheck disable=SC2034  # the library reads them
+  HOST='a' RUN_DIR='.'
   cd "${BATS_TEST_TMPDIR}" || return
 }
 
 # bats test_tags=quick
-@test "any one trace of a stage proves it" {
+@test "the record of steps gives the state" {
+  local expected steps step number=0
+  while read -r expected steps; do
+    number=$((number + 1))
+    mkdir "run-${number}"
+    for step in ${steps}; do echo "${step} 1" >>"run-${number}/steps"; done
+    assert_equal "${steps}: $(get_recovery_state "run-${number}")" "${steps}: ${expected}"
+  done <<'ROWS'
+none          new-machine clients client-join-b remove-start
+begun         prepare
+restored      prepare restore
+started       rewrite started
+started       start
+finished      started verify
+cleared       cleared joining
+rejoined      cleared join
+rejoined      client-restart
+rolled-back   started undo
+superseded    undo superseded
+quorum-intact quorum-intact verify superseded
+ROWS
+}
+
+# bats test_tags=quick
+@test "the data that a step has moved, and the files of earlier releases, give the state too" {
   local expected files file number=0
   while read -r expected files; do
     number=$((number + 1))
@@ -27,29 +53,44 @@ none          snapshot.db source
 begun         id
 begun         before/certificates
 restored      id before/etcd
-restored      id restore.a.done
 restored      id 02-restore-on-a.sh.done
 started       id before/etcd started
-started       start.a.done
 started       04-start-on-a.sh.done
-begun         id clients.a.done client-join.b.done remove.start.done 05-remove-start-on-a.sh.done
+begun         id 05-remove-start-on-a.sh.done 08-start-clients-on-a.sh.done
 started       started 08-start-clients-on-a.sh.done 03-join-client-b-on-a.sh.done
-finished      verify.a.done
 finished      07-verify-on-a.sh.done
 finished      started closed
 cleared       id cleared before/etcd
-rejoined      client-restart.a.done
 rejoined      05-reattach-on-a.sh.done
 rejoined      cleared 03-join-on-a.sh.done
 rejoined      id 107-restart-on-a.sh.done
 rejoined      cleared returned
 rolling-back  id started undone
-rolled-back   id started undo.a.done
 rolled-back   id started undo-on-a.sh.done
 superseded    id undone superseded
 quorum-intact quorum-intact 07-verify-on-a.sh.done
 quorum-intact quorum-intact superseded
 ROWS
+}
+
+@test "a step can be forgotten and recorded again, even if an earlier release has finished it" {
+  touch 03-rewrite-on-a.sh.done
+  forget_steps rewrite
+  refute has_recorded_step rewrite
+  record_step rewrite
+  assert has_recorded_step rewrite
+}
+
+@test "a line that a power cut has torn counts as no step, and does not spoil the next line" {
+  local torn
+  for torn in 'start' 'start ' '\0\0\0'; do
+    printf 'rewrite 1\n%b' "${torn}" >steps
+    refute has_recorded_step start
+    record_step started
+    refute has_recorded_step start
+    assert has_recorded_step started
+    assert has_recorded_step rewrite
+  done
 }
 
 @test "an open gate proves a start only on the recovery host" {
@@ -60,10 +101,11 @@ ROWS
   assert_equal "$(get_recovery_state ./plan-1)" started
 }
 
-@test "the current recovery is the one that began last, even if an earlier one has lost its marker" {
+@test "the current recovery is the one that began last, even if an earlier one is not recorded as superseded" {
   assert_equal "$(get_current_recovery_dir .)" ''
   mkdir plan-{1,2,3}
-  touch plan-{1,3}/id plan-3/superseded
+  touch plan-{1,3}/id
+  echo 'superseded 1' >plan-3/steps
   touch -d yesterday plan-2/id
   assert_equal "$(get_current_recovery_dir .)" ./plan-1
 }

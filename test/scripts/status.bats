@@ -235,7 +235,7 @@ get_recorded_decisions() { cat -- "${WORLD}/state/keys/$(get_state current)/plan
   run on_machine host-3 "${GENERATED}/${bundle}/recover.sh" --yes
   assert_line --index -1 --partial 'Log in to host-1'
   refute_output --regexp 'ERROR|6-reattach'
-  assert [ -e "$(run_dir host-3)/join.host-3.done" ]
+  assert has_step host-3 join
 }
 
 @test "a rebooted manager that stays down in the Swarm is waited for once, and is told to restart Docker" {

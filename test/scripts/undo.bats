@@ -60,7 +60,7 @@ roll_back_after() {
   refused_with 78 'the latest recovery is number 1, not 7' "${undo}" --incident 7
   rm -- "$(run_dir host-1)/before/etcd/member/wal"/*
   refused 78 'has changed since it was set aside' "${undo}"
-  touch "$(run_dir host-1)/superseded"
+  echo 'superseded 1' >>"$(run_dir host-1)/steps"
   refused 78 'a later recovery has superseded' "${undo}"
 }
 

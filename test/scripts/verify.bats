@@ -92,7 +92,7 @@ load case
   echo app-old >"$(run_dir host-1)/failed-before"
   in_world edit_database app '.state = "failed"'
   fails 75 'these databases are not healthy: app' "${verify}"
-  assert [ ! -e "$(run_dir host-1)/verify.host-1.done" ]
+  refute has_step host-1 verify
 }
 
 # bats test_tags=exhaustive

@@ -1,10 +1,10 @@
 # shellcheck shell=bash
-# copy_world FROM TO copies a simulated cluster. The checkpoint file of phase 1 identifies the etcd data by inode, so
-# that file is rewritten to match the copy. Earlier releases named the file `seal`.
+# copy_world FROM TO copies a simulated cluster. Phase 1 identifies the etcd data by inode, so its line in the record
+# of steps is rewritten to match the copy. Earlier releases kept that digest in the file `seal`.
 copy_world() {
   local record folder run old sum copied
   cp -a -- "$1" "$2"
-  find "$2/disk" \( -path '*/plan-recovery/seal' -o -name 'prepare.*.done' \) -printf '%P\n' | while IFS= read -r record; do
+  find "$2/disk" \( -path '*/plan-recovery/seal' -o -name steps \) -printf '%P\n' | while IFS= read -r record; do
     folder="disk/${record%/plan-recovery/*}"
     run="disk/${record%/*}"
     if [[ "${record}" == */seal ]]; then run+="/$(sed -n 's/^run //p' "$2/disk/${record}")"; fi

@@ -121,16 +121,23 @@ export function collectChanges({ main, library, constants }: Source): DeclaredCh
   return changes;
 }
 
-/** Parses a `# When:` or `# Rarely:` comment. Returns an empty list for any other comment. */
+/**
+ * Parses a `# When:` or `# Rarely:` comment, whose condition is either a description or a flag that has to be given.
+ * Returns an empty list for any other comment.
+ */
 export function readCondition({ text }: Comment): readonly Condition[] {
   const [, kind, condition] = conditionPattern.exec(text) ?? [];
-  return condition === undefined ? [] : [{ text: condition, isRare: kind === 'Rarely' }];
+  if (condition === undefined) return [];
+  const isRare = kind === 'Rarely';
+  return /^--[a-z-]+$/u.test(condition)
+    ? [{ text: `${condition} is given`, isRare, flag: condition }]
+    : [{ text: condition, isRare }];
 }
 
 function addDeclaredConditions(path: Path, comments: readonly Comment[]): Path {
-  const added = comments.flatMap(readCondition).map(({ text, isRare }) => ({
-    text: expandVariablesInComment(text, path.scope) ?? text,
-    isRare,
+  const added = comments.flatMap(readCondition).map((condition) => ({
+    ...condition,
+    text: expandVariablesInComment(condition.text, path.scope) ?? condition.text,
   }));
   return added.length === 0 ? path : { ...path, conditions: [...path.conditions, ...added] };
 }

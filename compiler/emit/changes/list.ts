@@ -7,6 +7,8 @@ export interface Condition {
   readonly text: string;
   /** True if the condition comes from a `# Rarely:` comment, and so is false in a typical recovery. */
   readonly isRare: boolean;
+  /** The option that has to be given, if that is the condition. A dry run leaves the change out without it. */
+  readonly flag?: string;
 }
 
 export interface DeclaredChange {
@@ -101,7 +103,7 @@ export function formatChangeTable(changes: readonly DeclaredChange[]): readonly 
   const rows = [...listed.filter((change) => !isRare(change)), ...listed.filter(isRare)].map(
     (change) => {
       const { step, conditions } = change;
-      const [flag] = conditions.flatMap(({ text }) => /^--\S+(?= is given$)/u.exec(text) ?? []);
+      const [flag] = conditions.flatMap((condition) => condition.flag ?? []);
       return [step.name, flag, formatConditions(step.conditions), formatChange(change)]
         .join('|')
         .replace(/\$([A-Za-z_]+)/gu, '%{$1}')

@@ -40,6 +40,10 @@ const deleteDatabase = option(
   '--delete-database DB,DB',
   'delete these databases if none of their nodes has survived',
 );
+const forceNewCluster = option(
+  '--force-new-cluster',
+  'the Swarm has lost its leader since the restore: make this host its only manager again',
+);
 export const host = option(
   '--host HOST',
   'which host this is, if it has moved or several run on this machine',
@@ -141,6 +145,7 @@ export function listOptionsByScript({
         '--skip-snapshot',
         'do not verify the snapshot in a large backup now; phase 1 verifies it during extraction',
       ),
+      option('--before JOB', 'for phases 2 to 4: make no plan, but run the guards of this job'),
       host,
     ],
     prepare: [
@@ -159,7 +164,7 @@ export function listOptionsByScript({
     'new-address': [step, host],
     restore: [changes],
     rewrite: [changes],
-    start: [also, changes],
+    start: [also, ...(swarm ? [forceNewCluster] : []), changes],
     remove: [
       option('--target HOST', 'the host to remove'),
       also,

@@ -25,6 +25,7 @@ export function arrangeChapters(
   const usual = new Set([
     ...checked,
     ...listUsualCalls('make_and_show_restore_plan'),
+    ...listUsualCalls('guard_phase'),
     ...listUsualCalls(removeFunctions(source, own)),
   ]);
 

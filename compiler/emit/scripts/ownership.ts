@@ -31,7 +31,7 @@ const listGlobalsAndState = memoize((definition) => {
   const find = (pattern: RegExp): readonly string[] => code.match(pattern) ?? [];
   return {
     globals: listAssignedGlobals(definition),
-    runState: find(/(?<=\{RUN_DIR(?::\?)?\}\/|_marker ["']?)[a-z][\w.-]*\w/gu),
+    runState: find(/(?<=\{RUN_DIR(?::\?)?\}\/|_recovery_file ["']?)[a-z][\w.-]*\w/gu),
     sharedState: find(/(?<=plan-recovery\/)[a-z][\w.-]*\w/gu),
   };
 });

@@ -67,6 +67,7 @@ const internalFlags = [
   '--all',
   '--ask',
   '--finish-only',
+  '--force-new-cluster',
   '--no-verification',
   '--quorum-intact',
   '--skip-rows',

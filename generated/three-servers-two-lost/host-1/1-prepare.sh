@@ -229,7 +229,7 @@ describe_effects() {
 
 # Exits unless check.sh passes. Loads the restore plan that check.sh has made.
 make_new_plan() {
-  run_check
+  check_cluster
   mv -- "${SCRATCH}/checked.json" "${SCRATCH}/restore-plan.json"
   load_restore_plan "${SCRATCH}/restore-plan.json" 'run this script again'
   RUN_DIR="plan-recovery/${RESTORE[recovery]}"
@@ -258,12 +258,12 @@ load_saved_plan() {
 
 # Exits unless a second run of check.sh finds the same facts. Called if time has passed since the restore plan was made.
 require_plan_up_to_date() {
-  run_check
+  check_cluster
   require_unchanged_situation "${SCRATCH}/restore-plan.json" "${SCRATCH}/checked.json"
 }
 
 # Runs check.sh, which writes the restore plan to ${SCRATCH}/checked.json and unpacks any backup in ${SCRATCH}/backup.
-run_check() {
+check_cluster() {
   local given
   local -a options=()
   given=$(list_given_options --fenced --identity "${PLAN_FLAGS[@]}")
@@ -271,15 +271,8 @@ run_check() {
   if ! is_dry_run; then options+=(--skip-snapshot); fi
   if [[ -z "${OPTIONS['--save-plan']:-}" ]]; then options+=(--skip-forecast); fi # show effects only when saving
   rm -rf -- "${SCRATCH:?}/backup"
-  EXIT_HOOKS+=(record_leader_seen_by_check)
-  run_script_for_phase check.sh --host "${HOST}" "${options[@]}" >&3
+  run_check "${options[@]}"
   if [[ ! -e "${SCRATCH}/checked.json" ]]; then exit_already_done; fi # check.sh has found nothing to restore
-}
-
-# Runs when this script exits. If check.sh has found an etcd leader on another server, saves that finding to disk. Later
-# runs of check.sh must know about that leader, because it is evidence of a network partition.
-record_leader_seen_by_check() {
-  if [[ -e "${SCRATCH}/leader-seen" ]]; then record_old_cluster_leader "$(<"${SCRATCH}/leader-seen")"; fi
 }
 
 # Exits unless the etcd credentials can be read. Before that check, sets STATE_OF and REVISION_OF for each server, and
@@ -303,7 +296,7 @@ load_facts_from_restore_plan() {
 # check.sh can no longer query etcd by then, and reads its earlier results from the file instead.
 store_restore_plan() {
   local effects
-  if is_planned repeat-phase-3; then run rm -f -- "${RUN_DIR}"/{"rewrite.${HOST}",*-"rewrite-on-${HOST}.sh"}.done; fi
+  if is_planned repeat-phase-3; then forget_steps rewrite; fi
   run write_file "${RUN_DIR}/restore-plan.json" <"${SCRATCH}/restore-plan.json"
   record_event plan checksum="${RESTORE[checksum]}" rule="${RESTORE[rule]}" steps="${RESTORE[steps]}"
   if [[ -z "${OPTIONS[--plan]:-}" ]]; then return 0; fi
@@ -441,7 +434,8 @@ prepare_snapshot() {
   fi
 
   # The snapshot is about to be replaced, so delete the restored data and the progress of any earlier attempt.
-  run rm -rf -- "${RUN_DIR:?}/new" "${RUN_DIR:?}"/*.done
+  forget_steps prepare restore rewrite
+  run rm -rf -- "${RUN_DIR:?}/new"
   run mv -T -- "${candidate}" "${RUN_DIR}/snapshot.db"
   run write_file "${RUN_DIR}/revision" <<<"${revision}"
   if [[ "${origin}" != "${DATA_DIR}/etcd" ]]; then
@@ -607,10 +601,10 @@ require_snapshot_up_to_date() {
 
 # ==== 5. State ========================================================================================================
 # What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
-# own directory, $RUN_DIR. Phase 1 stores the restore plan there, and each job leaves a file when it has finished.
+# own directory, $RUN_DIR. The restore plan there says what to do, and the record of steps says what has been done.
 #
-# Sets: APPLIED_PLAN, APPLIED_UPTIME, ORIGINAL_DIGEST, PLAN, RECOVERY_ID, RESTORE
-# State in $RUN_DIR: before, id, prepare
+# Sets: APPLIED_PLAN, APPLIED_UPTIME, ORIGINAL_DIGEST, PLAN, RECORDED, RECOVERY_ID, RESTORE
+# State in $RUN_DIR: before, id, steps, undone
 # State in plan-recovery/, on disk or in etcd: seal
 
 # == set-aside.sh
@@ -826,7 +820,8 @@ docker_retry() {
       info "Retrying docker ${*:1:2} for up to $((limit * ${WAIT_FACTOR:-1})) s: ${error:-no answer}"
     fi
     reported='yes'
-    sleep 3
+    # "Out of sequence" only means that the Swarm has changed the same object at that moment, which soon passes.
+    if [[ "${error}" == *'update out of sequence'* ]]; then sleep 0.2; else sleep 3; fi
     wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" 'run systemctl restart docker here' \
       'done|repeatable' probe_docker_command_effect "${spec_before}" "$@"
     if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
@@ -1105,7 +1100,8 @@ get_control_plane_etcd_value() {
 # Decides whether quorum is lost. A recovery never begins beside a cluster that can elect a leader. A server that does
 # not answer may only be cut off, so it does not count as lost unless the operator confirms that it is fenced.
 #
-# Sets: HAS_WAITED, OPTIONS
+# Sets: EXIT_HOOKS, HAS_WAITED, OPTIONS
+# State in $RUN_DIR: id
 # State in plan-recovery/, on disk or in etcd: leader-seen
 
 # == quorum.sh
@@ -1134,7 +1130,7 @@ require_server_in_inventory() {
 require_no_newer_data_elsewhere() {
   local revision="$1"
   local running host first=''
-  if has_marker_file id; then first='roll back here with rollback.sh, then '; fi
+  if has_recovery_file id; then first='roll back here with rollback.sh, then '; fi
   running=$(get_other_servers_in_state running)
   for host in ${running}; do
     if [[ "${REVISION_OF["${host}"]}" == 'unknown' ]]; then
@@ -1196,11 +1192,10 @@ get_snapshot_status() {
 # ==== 5. State ========================================================================================================
 
 # == run-directory.sh
-# Each recovery has a directory on each host, RUN_DIR. These functions choose it, and record progress in it.
+# Each recovery has a directory on each host, RUN_DIR. These functions choose it and create it.
 
-# Succeeds if the named marker file exists in RUN_DIR. Each marker file records one fact. To learn how far a recovery
-# has come, use get_recovery_state instead.
-has_marker_file() {
+# Succeeds if the named file exists in RUN_DIR. To learn how far a recovery has come, use get_recovery_state instead.
+has_recovery_file() {
   local name="$1"
   [[ -e "${RUN_DIR}/${name}" ]]
 }
@@ -1215,13 +1210,13 @@ generate_recovery_id() {
 
 # Begins a recovery in RUN_DIR under a new ID, or continues the one that has already begun there.
 begin_or_resume_recovery() {
-  if has_marker_file id; then RECOVERY_ID=$(<"${RUN_DIR}/id"); else RECOVERY_ID=$(generate_recovery_id); fi
+  if has_recovery_file id; then RECOVERY_ID=$(<"${RUN_DIR}/id"); else RECOVERY_ID=$(generate_recovery_id); fi
   create_recovery_dir
 }
 
 # Succeeds if RUN_DIR belongs to the recovery RECOVERY_ID, and that recovery has not been abandoned.
 is_recovery_dir_current() {
-  has_marker_file id && [[ "$(<"${RUN_DIR}/id")" == "${RECOVERY_ID}" ]] && ! is_recovery_abandoned
+  has_recovery_file id && [[ "$(<"${RUN_DIR}/id")" == "${RECOVERY_ID}" ]] && ! is_recovery_abandoned
 }
 
 # Creates RUN_DIR for the recovery RECOVERY_ID, unless it already belongs to that recovery. Marks all earlier recoveries
@@ -1229,13 +1224,13 @@ is_recovery_dir_current() {
 create_recovery_dir() {
   local directory suffix
   if is_recovery_dir_current; then return; fi
-  if has_marker_file id; then
+  if has_recovery_file id; then
     suffix=$(openssl rand -hex 4)
     run mv -T -- "${RUN_DIR}" "${RUN_DIR}.earlier.${suffix}"
   fi
   for directory in plan-recovery/*-*; do # avoids snapshots/, which may be a network mount that hangs
     if [[ "${directory}" != "${RUN_DIR}" && (-e "${directory}/id" || -d "${directory}/before") ]]; then
-      run touch -- "${directory}/superseded"
+      RUN_DIR="${directory}" record_step_once superseded
     fi
   done
   run mkdir -p -- "${RUN_DIR}"
@@ -1255,9 +1250,9 @@ etcd_http_request() {
 
 # Asks the etcd member at a client URL whether it has a leader. Prints yes, no, or silent if there is no usable answer.
 probe_etcd_has_leader() {
-  local client_url="$1"
+  local client_url="$1" seconds="${2:-2}"
   local health
-  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") \
+  health=$(etcd_http_request "${seconds}" "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") \
     || is_http_or_network_error || return
   case "${health}" in
     *'"health":"true"'*) echo yes ;;
@@ -1297,6 +1292,43 @@ require_no_newer_backup() {
         "restore the backup: bash recover.sh --from ${path@Q}"
     fi
   done <<<"${backups}"
+}
+
+# ==== 5. State ========================================================================================================
+
+# == steps.sh
+# The record of finished steps: the file `steps` in a recovery's directory. It lets an interrupted script continue.
+# Each line is `STEP TIME [RESULT]`, or `STEP forgotten` if the step has to run again. A later line replaces an earlier
+# one. A script that finishes is recorded under the name of its job, such as `restore`.
+
+# Adds a step to the record, with an optional result.
+record_step() {
+  local name="$1" result="${2:-}"
+  local now
+  now=$(date +%s)
+  run append_line "${RUN_DIR}/steps" "${name} ${now}${result:+ ${result}}"
+}
+
+# Adds a step to the record, unless it is there already.
+record_step_once() {
+  local name="$1"
+  if ! has_recorded_step "${name}"; then record_step "${name}"; fi
+}
+
+# Withdraws the given steps from the record, so that they run again.
+forget_steps() {
+  local name
+  for name in "$@"; do
+    if has_recorded_step "${name}"; then run append_line "${RUN_DIR}/steps" "${name} forgotten"; fi
+  done
+}
+
+# Succeeds if the record has the given step.
+has_recorded_step() {
+  local name="$1"
+  local -A RECORDED
+  load_step_record || abort
+  [[ -n "${RECORDED["${name}"]:-}" ]]
 }
 
 # ==== 8. Swarm ========================================================================================================
@@ -1384,9 +1416,9 @@ stage_restored_data() {
 
 # ==== 6. Quorum =======================================================================================================
 
-# == guards.sh
-# Safety checks for phases 1 to 4. Each compares the current state with the restore plan, and stops the script if they
-# differ. They never change the restore plan: only a new run of check.sh does that.
+# == stale-plan.sh
+# Stops phases 1 to 4 if the restore plan no longer fits. The phases do not examine the cluster themselves. Each begins
+# by running check.sh, which is read-only.
 
 # Exits if this host's etcd has a leader again. Saving a large snapshot takes minutes, and a returning server may have
 # restored quorum meanwhile. If the local etcd does not answer, this checks the fenced servers instead. It exits if any
@@ -1622,7 +1654,7 @@ save_phase_1_checkpoint() {
   original=$(get_original_data_dir)
   digest=$(get_data_digest "${original}")
   uptime=$(get_uptime)
-  run write_file "${RUN_DIR}/prepare.${HOST}.done" <<<"${RESTORE[checksum]} ${uptime} ${digest}"
+  record_step prepare "${RESTORE[checksum]} ${uptime} ${digest}"
   # Earlier releases saved this information in plan-recovery/seal. Delete that file, which is now out of date.
   if [[ -e plan-recovery/seal ]]; then run rm -- plan-recovery/seal; fi
 }
@@ -1634,7 +1666,7 @@ save_phase_1_checkpoint() {
 # == restore-plan.sh
 # The restore plan lists everything that phases 1 to 4 will do. check.sh writes it, and phase 1 stores it in RUN_DIR.
 
-# Reads a restore plan into RESTORE, and exits unless it is intact and was made for this host with this bundle.
+# Exits unless the restore plan is intact, and was made for this host with this bundle. Reads that plan into RESTORE.
 load_restore_plan() {
   local file="$1" fix="$2"
   local fields checksum name value
@@ -1721,29 +1753,9 @@ use_bundle_id_of_current_recovery() {
 }
 
 # == progress.sh
-# Works out how far a recovery has come on this host, from the marker files in the recovery's directory.
-# A stage leaves several marker files, and any one of them is enough. Deleting one by accident therefore does not make a
-# script repeat the stage. The file names that earlier releases used count too.
-
-# Succeeds if a recovery's directory shows that any of the given jobs (scripts, like `verify`) finished for this host.
-has_finished_job() {
-  local directory="$1" job
-  for job in "${@:2}"; do
-    if has_finished_job_for "${HOST}" "${directory}" "${job}"; then return 0; fi
-  done
-  return 1
-}
-
-# Succeeds if a job (a kind of script) has finished for the given host, and so has left the file JOB.HOST.done. Earlier
-# releases named that file after the script, as in 05-remove-host-2-on-host-1.sh.done.
-has_finished_job_for() {
-  local host="$1" directory="$2" job="$3"
-  local script="${job#client-}"
-  if [[ "${job}" == 'clients' ]]; then script='start-clients'; fi
-  if [[ "${host}" != "${HOST}" ]]; then script+="-${host}"; fi
-  has_any_file "${directory}/${job}.${host}.done" \
-    "${directory}"/{,[0-9][0-9]{,[0-9]{,[0-9]}}-}"${script}-on-${HOST}.sh.done"
-}
+# Works out how far a recovery has come on this host, from its record of finished steps.
+# Two facts count even if the record lacks them: the original data has been set aside, and the start guard is open. A
+# power cut can come between a change and its line in the record, and the record may have been deleted by accident.
 
 # Prints the state of the recovery in a directory. The state is normally the furthest stage that the recovery has
 # reached (see get_recovery_stage). These special states take precedence:
@@ -1752,17 +1764,19 @@ has_finished_job_for() {
 #   rolling-back    a rollback has begun
 #   rolled-back     the rollback has finished
 get_recovery_state() {
-  local directory="$1"
-  if [[ -e "${directory}/quorum-intact" ]]; then
+  local RUN_DIR="$1"
+  local -A RECORDED
+  load_step_record || return
+  if [[ -n "${RECORDED['quorum-intact']:-}" ]]; then
     echo quorum-intact
-  elif [[ -e "${directory}/superseded" ]]; then
+  elif [[ -n "${RECORDED[superseded]:-}" ]]; then
     echo superseded
-  elif has_finished_job "${directory}" undo || [[ "${directory##*/}" == *.undone* ]]; then
+  elif [[ -n "${RECORDED[undo]:-}" || "${RUN_DIR##*/}" == *.undone* ]]; then
     echo rolled-back
-  elif [[ -e "${directory}/undone" ]]; then
+  elif [[ -e "${RUN_DIR}/undone" ]]; then
     echo rolling-back
   else
-    get_recovery_stage "${directory}"
+    get_recovery_stage "${RUN_DIR}"
   fi
 }
 
@@ -1771,20 +1785,21 @@ get_recovery_state() {
 #   on the recovery host   none, begun, restored, started (the restored cluster may have accepted writes), finished
 #   on any other host      none, begun, cleared (the host has set its old etcd data aside), rejoined
 get_recovery_stage() {
-  local directory="$1"
-  if has_finished_job "${directory}" verify || [[ -e "${directory}/closed" ]]; then
+  local RUN_DIR="$1"
+  local -A RECORDED
+  load_step_record || return
+  if [[ -n "${RECORDED[verify]:-}" ]]; then
     echo finished
-  elif [[ -e "${directory}/started" ]] || has_finished_job "${directory}" start \
-    || has_allowed_restored_etcd_start "${directory}"; then
+  elif [[ -n "${RECORDED[started]:-}${RECORDED[start]:-}" ]] || has_allowed_restored_etcd_start "${RUN_DIR}"; then
     echo started
-  elif has_finished_job "${directory}" reattach join client-clear client-restart \
-    || [[ -e "${directory}/returned" ]]; then
+  elif [[ -n "${RECORDED[reattach]:-}${RECORDED[join]:-}" ]] \
+    || [[ -n "${RECORDED['client-clear']:-}${RECORDED['client-restart']:-}" ]]; then
     echo rejoined
-  elif [[ -e "${directory}/cleared" ]]; then
+  elif [[ -n "${RECORDED[cleared]:-}" ]]; then
     echo cleared
-  elif [[ -e "${directory}/before/etcd" ]] || has_finished_job "${directory}" restore rewrite; then
+  elif [[ -n "${RECORDED[restore]:-}${RECORDED[rewrite]:-}" || -e "${RUN_DIR}/before/etcd" ]]; then
     echo restored
-  elif has_any_file "${directory}"/{id,before} || has_finished_job "${directory}" prepare; then
+  elif [[ -n "${RECORDED[prepare]:-}" ]] || has_any_file "${RUN_DIR}"/{id,before}; then
     echo begun
   else
     echo none
@@ -1793,7 +1808,7 @@ get_recovery_stage() {
 
 # Succeeds if this is the recovery host, and phase 4 has allowed its Control Plane to start. Two things must exist:
 #   joined/RECOVERY_ID   the directory that the start guard requires. Phase 4 creates it, but so does a rejoining host
-#   source               a marker file that only the recovery host has
+#   source               a file that only the recovery host has
 has_allowed_restored_etcd_start() {
   local directory="$1"
   [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
@@ -1803,10 +1818,13 @@ has_allowed_restored_etcd_start() {
 # are compared by modification time, because their numbers restart at 1 on a rebuilt recovery host.
 get_current_recovery_dir() {
   local parent="$1"
-  local directory current=''
-  for directory in "${parent}"/*-[0-9]*; do # avoids snapshots/, which may be a network mount that hangs
-    if [[ ! -e "${directory}/id" || -e "${directory}/superseded" ]]; then continue; fi
-    if [[ -z "${current}" || "${directory}/id" -nt "${current}/id" ]]; then current="${directory}"; fi
+  local RUN_DIR current=''
+  local -A RECORDED
+  for RUN_DIR in "${parent}"/*-[0-9]*; do # avoids snapshots/, which may be a network mount that hangs
+    if [[ ! -e "${RUN_DIR}/id" ]]; then continue; fi
+    load_step_record || return
+    if [[ -n "${RECORDED[superseded]:-}" ]]; then continue; fi
+    if [[ -z "${current}" || "${RUN_DIR}/id" -nt "${current}/id" ]]; then current="${RUN_DIR}"; fi
   done
   printf '%s\n' "${current}"
 }
@@ -1830,6 +1848,37 @@ has_recovery_stage() {
 
 has_started_restored_cluster() { has_recovery_stage started finished; }
 
+# == steps.sh
+
+# Reads the record in RUN_DIR into RECORDED, which maps each step to `TIME [RESULT]`. The caller declares that array.
+load_step_record() {
+  local name entry
+  RECORDED=()
+  load_steps_of_earlier_release || return
+  if [[ ! -e "${RUN_DIR}/steps" ]]; then return 0; fi
+  while read -r name entry; do
+    case "${entry}" in
+      '') ;; # a power cut has torn this line
+      [0-9]*) RECORDED["${name}"]="${entry}" ;;
+      *) RECORDED["${name}"]='' ;;
+    esac
+  done <"${RUN_DIR}/steps"
+}
+
+# Earlier releases left one file for each step, such as 05-remove-host-2-on-host-1.sh.done. Adds those steps to RECORDED.
+load_steps_of_earlier_release() {
+  local file name
+  local -A renamed=([clear]='client-clear' [restart]='client-restart' ['start-clients']='clients' [returned]='reattach'
+    [closed]='verify')
+  for file in "${RUN_DIR}"/{*.sh.done,started,cleared,joining,returned,closed,superseded,quorum-intact} \
+    "${RUN_DIR}"/{new-machine,new-node,deploying,from-backup}; do
+    if [[ ! -e "${file}" ]]; then continue; fi
+    name="${file##*/}"
+    if [[ "${name}" =~ ^([0-9]+-)?(.+)-on-"${HOST:-}"\.sh\.done$ ]]; then name="${BASH_REMATCH[2]}"; fi
+    RECORDED["${renamed["${name}"]:-${name}}"]=$(get_modification_time "${file}") || return
+  done
+}
+
 # == read-restore-plan.jq
 
 # Converts a restore plan into lines for bash. Line 1 is the plan without its checksum, so that the caller
@@ -1851,21 +1900,27 @@ jq_read_restore_plan() {
 # Sets APPLIED_PLAN, APPLIED_UPTIME and ORIGINAL_DIGEST from what phase 1 saved. They are empty if it has not finished.
 # shellcheck disable=SC2034  # no script reads all of these
 load_phase_1_checkpoint() {
-  APPLIED_PLAN='' APPLIED_UPTIME='' ORIGINAL_DIGEST=''
-  if [[ ! -s "${RUN_DIR}/prepare.${HOST}.done" ]]; then return 0; fi
-  read -r APPLIED_PLAN APPLIED_UPTIME ORIGINAL_DIGEST <"${RUN_DIR}/prepare.${HOST}.done"
+  local -A RECORDED
+  load_step_record
+  read -r _ APPLIED_PLAN APPLIED_UPTIME ORIGINAL_DIGEST <<<"${RECORDED[prepare]:-}"
 }
 
 # ==== 6. Quorum =======================================================================================================
 
-# == guards.sh
+# == stale-plan.sh
 
-# Writes a marker file which says that the old cluster has had a leader without this host. The file is needed because
-# the operator may power that leader off, and no later probe would see it. The argument is the revision of this host's
-# etcd data. A dry run writes the file only if its restore plan may be applied later: with --save-plan, or under an
-# interactive recover.sh.
+# Runs check.sh with the given options, and exits if it fails.
+run_check() {
+  EXIT_HOOKS+=(record_old_cluster_leader)
+  run_script_for_phase check.sh --host "${HOST}" "$@" >&3
+}
+
+# Runs when a phase exits. If check.sh has seen the old cluster with a leader, saves that evidence of a network partition
+# with the revision of this host's etcd data. The operator may power that leader off, and no later probe would see it.
+# A dry run saves it only if its restore plan may be applied later: with --save-plan, or under an interactive recover.sh.
 record_old_cluster_leader() {
-  local revision="$1"
+  local revision=''
+  if [[ -e "${SCRATCH}/leader-seen" ]]; then revision=$(<"${SCRATCH}/leader-seen"); fi
   if [[ -z "${revision}" ]]; then return 0; fi
   if is_dry_run && [[ -z "${OPTIONS['--save-plan']:-}" ]] && ! can_prompt_operator; then return 0; fi
   run mkdir -p -- plan-recovery
@@ -2212,6 +2267,17 @@ write_file() {
   flush_to_disk "${path%/*}"
 }
 
+# Appends a line to a file, and flushes it to disk. Unlike write_file, this usually works on a full disk, because it
+# needs no new block. If a power cut has torn the file's last line, that line is ended first.
+append_line() {
+  local path="$1" line="$2"
+  local -a lines=($'\n')
+  if [[ -s "${path}" ]]; then mapfile lines <"${path}"; fi
+  if [[ "${lines[-1]}" != *$'\n' ]]; then line=$'\n'"${line}"; fi
+  tee -a -- "${path}" <<<"${line}" >/dev/null
+  flush_to_disk "${path}" "${path%/*}"
+}
+
 # == effects.sh
 # Makes sure that the operator has confirmed each effect of a script, such as "host-2 is removed". recover.sh shows the
 # effects that a dry run finds. With --apply, the script works them out again, and stops if one is new.
@@ -2436,6 +2502,9 @@ get_file_attributes() {
 }
 
 get_file_size() { get_file_attributes %s "$1"; }
+
+# Prints the Unix time at which a file was last modified.
+get_modification_time() { get_file_attributes %Ts "$1"; }
 
 # Flushes the contents of files, or the entries of directories, so that they survive a power cut.
 flush_to_disk() { with_timeout 600 sync --data -- "$@"; }
@@ -3206,7 +3275,7 @@ main() {
   record_new_addresses
   apply
   if is_step_of_another_script; then return 0; fi
-  if [[ -d "${RUN_DIR}" ]]; then run touch -- "${RUN_DIR}/${JOB}.${TARGET:-${HOST}}.done"; fi
+  if [[ -d "${RUN_DIR}" ]]; then record_step_once "${JOB}${TARGET:+-${TARGET}}"; fi
   advise "Done. Next: ${NEXT}"
 }
 
@@ -3227,10 +3296,7 @@ step() {
     for line in "${plan[@]}"; do print_dry_run_detail "    ${line}"; done
     if ((${#plan[@]} == 0)); then show_planned_changes "$*"; fi
   else
-    # A title may end in a sentence such as "If a promotion is unfinished, ...". Under recover.sh, hide that sentence.
-    # Its action may not be needed, and the step prints its own message if it is.
-    if is_run_by_recover_sh; then line="${title%%If *}"; else line="${title}"; fi
-    if [[ -n "${line}" ]]; then print_line "${line%. }"; fi
+    print_line "${title}"
     for line in "${plan[@]}"; do info "  ${line}"; done
     CURRENT_STEP="${title}"
     "$@"

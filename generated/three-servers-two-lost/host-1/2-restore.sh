@@ -60,54 +60,21 @@ readonly JOB='restore'
 readonly PART='Restoring quorum'
 readonly NEXT='host-1/3-rewrite.sh'
 readonly HOST='host-1'
-declare ADDRESS='192.168.104.1'
-readonly MACHINE_ID=''
 readonly DATA_DIR='/data/pgedge/control-plane'
-readonly SERVICE='control-plane_host-1'
-declare API_URL='http://192.168.104.1:3000'
 declare PEER_URL='https://192.168.104.1:2380'
-readonly -a OTHER_SERVERS=('host-2' 'host-3')
 declare PLAN='acme-host-1-06c4b23ddce6'
 readonly RECOVERY_HOST='host-1'
 readonly PREPARE_SCRIPT='host-1/1-prepare.sh'
 readonly CLUSTER='acme'
 readonly PLAN_FAMILY='4e87e8d7'
-readonly OTHER_BUNDLE_ADVICE='with its bundle (to compile one, declare it "alive" and set recovery.host to it)'
 readonly OWNER='reference'
-readonly DEADLINE_STOP='60'
-readonly DEADLINE_SWARM='120'
-readonly DEADLINE_ETCD='60'
 readonly DEADLINE_FRESH='90'
-readonly DEADLINE_JOIN='600'
 readonly DEADLINE_TRANSFER='3600'
-readonly -a API_TLS=()
 readonly -a BUNDLED_TOOLS=()
-readonly -a HOSTS=('host-1' 'host-2' 'host-3')
-readonly -a SERVERS=('host-1' 'host-2' 'host-3')
 declare -A ADDRESSES_OF=(
   ['host-1']='192.168.104.1'
   ['host-2']='192.168.104.2'
   ['host-3']='192.168.104.3'
-)
-declare -A API_URL_OF=(
-  ['host-1']='http://192.168.104.1:3000'
-  ['host-2']='http://192.168.104.2:3000'
-  ['host-3']='http://192.168.104.3:3000'
-)
-declare -A CLIENT_URL_OF=(
-  ['host-1']='https://192.168.104.1:2379'
-  ['host-2']='https://192.168.104.2:2379'
-  ['host-3']='https://192.168.104.3:2379'
-)
-declare -A PEER_URL_OF=(
-  ['host-1']='https://192.168.104.1:2380'
-  ['host-2']='https://192.168.104.2:2380'
-  ['host-3']='https://192.168.104.3:2380'
-)
-readonly -A SERVICE_OF=(
-  ['host-1']='control-plane_host-1'
-  ['host-2']='control-plane_host-2'
-  ['host-3']='control-plane_host-3'
 )
 readonly -A OPTION_SYNTAX=(
   ['--apply']=''
@@ -131,10 +98,7 @@ declare IRREVERSIBLE=''
 preflight() {
   require_finished_phase_1
   exit_if_phase_done
-  require_host_and_etcd_credentials
-  require_etcd_tools 'etcdutl'
-  require_restore_plan_still_valid
-  require_no_other_cluster 0.3
+  require_guards_to_pass restore
 }
 
 apply() {
@@ -234,10 +198,10 @@ replace_former_addresses() {
 
 # ==== 5. State ========================================================================================================
 # What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
-# own directory, $RUN_DIR. Phase 1 stores the restore plan there, and each job leaves a file when it has finished.
+# own directory, $RUN_DIR. The restore plan there says what to do, and the record of steps says what has been done.
 #
-# Sets: APPLIED_PLAN, APPLIED_UPTIME, ORIGINAL_DIGEST, PLAN, RECOVERY_ID, RESTORE, RUN_DIR
-# State in $RUN_DIR: attempt, before, copying, id, prepare
+# Sets: PLAN, RECORDED, RECOVERY_ID, RUN_DIR
+# State in $RUN_DIR: attempt, before, copying, id, steps, undone
 
 # == set-aside.sh
 # A recovery deletes no data. It moves the old files into the directory RUN_DIR/before, so a rollback can put them back.
@@ -295,20 +259,12 @@ require_finished_phase_1() {
     die 78 'phase 1 was run from another bundle' "continue with the bundle that ran phase 1, or run ${PREPARE_SCRIPT} first"
   elif is_recovery_abandoned; then
     die 78 'the recovery that phase 1 began was rolled back or superseded' "run ${PREPARE_SCRIPT} first"
-  elif ! has_marker_file id || { ! has_finished_job "${RUN_DIR}" prepare && ! has_started_restored_cluster; }; then
+  elif ! has_recovery_file id || { ! has_recorded_step prepare && ! has_started_restored_cluster; }; then
     die 78 'phase 1 has not finished on this machine' "run ${PREPARE_SCRIPT} first"
   fi
   RECOVERY_ID=$(<"${RUN_DIR}/id")
   debug "Continuing recovery ${RECOVERY_ID}"
   require_matching_recovery_number
-}
-
-# Sets APPLIED_PLAN, APPLIED_UPTIME and ORIGINAL_DIGEST from what phase 1 saved. They are empty if it has not finished.
-# shellcheck disable=SC2034  # no script reads all of these
-load_phase_1_checkpoint() {
-  APPLIED_PLAN='' APPLIED_UPTIME='' ORIGINAL_DIGEST=''
-  if [[ ! -s "${RUN_DIR}/prepare.${HOST}.done" ]]; then return 0; fi
-  read -r APPLIED_PLAN APPLIED_UPTIME ORIGINAL_DIGEST <"${RUN_DIR}/prepare.${HOST}.done"
 }
 
 # Exits with status 0 if this phase is already done, or if the Control Plane has been started on the restored data.
@@ -319,11 +275,10 @@ exit_if_phase_done() {
 }
 
 # == run-directory.sh
-# Each recovery has a directory on each host, RUN_DIR. These functions choose it, and record progress in it.
+# Each recovery has a directory on each host, RUN_DIR. These functions choose it and create it.
 
-# Succeeds if the named marker file exists in RUN_DIR. Each marker file records one fact. To learn how far a recovery
-# has come, use get_recovery_state instead.
-has_marker_file() {
+# Succeeds if the named file exists in RUN_DIR. To learn how far a recovery has come, use get_recovery_state instead.
+has_recovery_file() {
   local name="$1"
   [[ -e "${RUN_DIR}/${name}" ]]
 }
@@ -337,7 +292,7 @@ exit_already_done() {
 
 # Exits successfully if this script has already finished for its target host, in the current recovery.
 exit_if_done() {
-  if has_finished_job_for "${TARGET:-${HOST}}" "${RUN_DIR}" "${JOB}"; then exit_already_done; fi
+  if has_recorded_step "${JOB}${TARGET:+-${TARGET}}"; then exit_already_done; fi
 }
 
 # Succeeds if this bundle may continue the recovery with the given ID. The recovery must have begun on RECOVERY_HOST,
@@ -389,29 +344,9 @@ require_matching_recovery_number() {
 }
 
 # == progress.sh
-# Works out how far a recovery has come on this host, from the marker files in the recovery's directory.
-# A stage leaves several marker files, and any one of them is enough. Deleting one by accident therefore does not make a
-# script repeat the stage. The file names that earlier releases used count too.
-
-# Succeeds if a recovery's directory shows that any of the given jobs (scripts, like `verify`) finished for this host.
-has_finished_job() {
-  local directory="$1" job
-  for job in "${@:2}"; do
-    if has_finished_job_for "${HOST}" "${directory}" "${job}"; then return 0; fi
-  done
-  return 1
-}
-
-# Succeeds if a job (a kind of script) has finished for the given host, and so has left the file JOB.HOST.done. Earlier
-# releases named that file after the script, as in 05-remove-host-2-on-host-1.sh.done.
-has_finished_job_for() {
-  local host="$1" directory="$2" job="$3"
-  local script="${job#client-}"
-  if [[ "${job}" == 'clients' ]]; then script='start-clients'; fi
-  if [[ "${host}" != "${HOST}" ]]; then script+="-${host}"; fi
-  has_any_file "${directory}/${job}.${host}.done" \
-    "${directory}"/{,[0-9][0-9]{,[0-9]{,[0-9]}}-}"${script}-on-${HOST}.sh.done"
-}
+# Works out how far a recovery has come on this host, from its record of finished steps.
+# Two facts count even if the record lacks them: the original data has been set aside, and the start guard is open. A
+# power cut can come between a change and its line in the record, and the record may have been deleted by accident.
 
 # Prints the state of the recovery in a directory. The state is normally the furthest stage that the recovery has
 # reached (see get_recovery_stage). These special states take precedence:
@@ -420,17 +355,19 @@ has_finished_job_for() {
 #   rolling-back    a rollback has begun
 #   rolled-back     the rollback has finished
 get_recovery_state() {
-  local directory="$1"
-  if [[ -e "${directory}/quorum-intact" ]]; then
+  local RUN_DIR="$1"
+  local -A RECORDED
+  load_step_record || return
+  if [[ -n "${RECORDED['quorum-intact']:-}" ]]; then
     echo quorum-intact
-  elif [[ -e "${directory}/superseded" ]]; then
+  elif [[ -n "${RECORDED[superseded]:-}" ]]; then
     echo superseded
-  elif has_finished_job "${directory}" undo || [[ "${directory##*/}" == *.undone* ]]; then
+  elif [[ -n "${RECORDED[undo]:-}" || "${RUN_DIR##*/}" == *.undone* ]]; then
     echo rolled-back
-  elif [[ -e "${directory}/undone" ]]; then
+  elif [[ -e "${RUN_DIR}/undone" ]]; then
     echo rolling-back
   else
-    get_recovery_stage "${directory}"
+    get_recovery_stage "${RUN_DIR}"
   fi
 }
 
@@ -439,20 +376,21 @@ get_recovery_state() {
 #   on the recovery host   none, begun, restored, started (the restored cluster may have accepted writes), finished
 #   on any other host      none, begun, cleared (the host has set its old etcd data aside), rejoined
 get_recovery_stage() {
-  local directory="$1"
-  if has_finished_job "${directory}" verify || [[ -e "${directory}/closed" ]]; then
+  local RUN_DIR="$1"
+  local -A RECORDED
+  load_step_record || return
+  if [[ -n "${RECORDED[verify]:-}" ]]; then
     echo finished
-  elif [[ -e "${directory}/started" ]] || has_finished_job "${directory}" start \
-    || has_allowed_restored_etcd_start "${directory}"; then
+  elif [[ -n "${RECORDED[started]:-}${RECORDED[start]:-}" ]] || has_allowed_restored_etcd_start "${RUN_DIR}"; then
     echo started
-  elif has_finished_job "${directory}" reattach join client-clear client-restart \
-    || [[ -e "${directory}/returned" ]]; then
+  elif [[ -n "${RECORDED[reattach]:-}${RECORDED[join]:-}" ]] \
+    || [[ -n "${RECORDED['client-clear']:-}${RECORDED['client-restart']:-}" ]]; then
     echo rejoined
-  elif [[ -e "${directory}/cleared" ]]; then
+  elif [[ -n "${RECORDED[cleared]:-}" ]]; then
     echo cleared
-  elif [[ -e "${directory}/before/etcd" ]] || has_finished_job "${directory}" restore rewrite; then
+  elif [[ -n "${RECORDED[restore]:-}${RECORDED[rewrite]:-}" || -e "${RUN_DIR}/before/etcd" ]]; then
     echo restored
-  elif has_any_file "${directory}"/{id,before} || has_finished_job "${directory}" prepare; then
+  elif [[ -n "${RECORDED[prepare]:-}" ]] || has_any_file "${RUN_DIR}"/{id,before}; then
     echo begun
   else
     echo none
@@ -461,7 +399,7 @@ get_recovery_stage() {
 
 # Succeeds if this is the recovery host, and phase 4 has allowed its Control Plane to start. Two things must exist:
 #   joined/RECOVERY_ID   the directory that the start guard requires. Phase 4 creates it, but so does a rejoining host
-#   source               a marker file that only the recovery host has
+#   source               a file that only the recovery host has
 has_allowed_restored_etcd_start() {
   local directory="$1"
   [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
@@ -471,10 +409,13 @@ has_allowed_restored_etcd_start() {
 # are compared by modification time, because their numbers restart at 1 on a rebuilt recovery host.
 get_current_recovery_dir() {
   local parent="$1"
-  local directory current=''
-  for directory in "${parent}"/*-[0-9]*; do # avoids snapshots/, which may be a network mount that hangs
-    if [[ ! -e "${directory}/id" || -e "${directory}/superseded" ]]; then continue; fi
-    if [[ -z "${current}" || "${directory}/id" -nt "${current}/id" ]]; then current="${directory}"; fi
+  local RUN_DIR current=''
+  local -A RECORDED
+  for RUN_DIR in "${parent}"/*-[0-9]*; do # avoids snapshots/, which may be a network mount that hangs
+    if [[ ! -e "${RUN_DIR}/id" ]]; then continue; fi
+    load_step_record || return
+    if [[ -n "${RECORDED[superseded]:-}" ]]; then continue; fi
+    if [[ -z "${current}" || "${RUN_DIR}/id" -nt "${current}/id" ]]; then current="${RUN_DIR}"; fi
   done
   printf '%s\n' "${current}"
 }
@@ -498,383 +439,111 @@ has_recovery_stage() {
 
 has_started_restored_cluster() { has_recovery_stage started finished; }
 
-# ==== 4. Service ======================================================================================================
-# This machine's identity and credentials, and how its Control Plane is stopped and started. Each orchestrator has its
-# own version of these functions, and a script has only one, so later modules need not tell them apart.
-#
-# Sets: ETCDCTL_CACERT, ETCDCTL_CERT, ETCDCTL_KEY, ETCDCTL_USER
-# State in plan-recovery/, on disk or in etcd: machine-id
+# == steps.sh
+# The record of finished steps: the file `steps` in a recovery's directory. It lets an interrupted script continue.
+# Each line is `STEP TIME [RESULT]`, or `STEP forgotten` if the step has to run again. A later line replaces an earlier
+# one. A script that finishes is recorded under the name of its job, such as `restore`.
 
-# == credentials.sh
-
-# Exits unless this machine is the host that the script is meant for, and has that host's etcd credentials. Exports the
-# credentials for etcdctl.
-require_host_and_etcd_credentials() {
-  require_expected_host_and_tools
-  require_commands 'etcdctl'
-  require_own_etcd_credentials "${DATA_DIR}" "run this script on ${HOST}; on a new machine, run: bash recover.sh"
+# Adds a step to the record, with an optional result.
+record_step() {
+  local name="$1" result="${2:-}"
+  local now
+  now=$(date +%s)
+  run append_line "${RUN_DIR}/steps" "${name} ${now}${result:+ ${result}}"
 }
 
-# Exits unless the etcd credentials in the data directory, or in an extracted backup, are this host's own. Exports the
-# credentials for etcdctl.
-require_own_etcd_credentials() {
-  local directory="$1" fix="$2"
-  local damage
-  damage=$(describe_damaged_credentials "${directory}")
-  if [[ -n "${damage}" ]]; then
-    require_intact_ca_certificate "${directory}"
-    die 78 "${damage}" "${fix}"
-  elif ! load_credentials "${directory}"; then
-    die 78 "${directory}/generated.config.json is missing or has no etcd credentials" "${fix}"
-  fi
-  if [[ "${ETCDCTL_USER%%:*}" != "host-${HOST}" ]]; then
-    die 78 "${directory} belongs to etcd user ${ETCDCTL_USER%%:*}, not host-${HOST}" \
-      "run this script on ${HOST}, with its own data directory"
-  fi
+# Adds a step to the record, unless it is there already.
+record_step_once() {
+  local name="$1"
+  if ! has_recorded_step "${name}"; then record_step "${name}"; fi
 }
 
-# Prints an error message if any credential file in a data directory is empty or truncated. The Control Plane does not
-# fsync these files, so a power cut soon after the host has joined can damage them.
-describe_damaged_credentials() {
-  local directory="$1"
-  local damaged
-  damaged=$(list_damaged_credential_files "${directory}") || return
-  if [[ -z "${damaged}" ]]; then return 0; fi
-  echo "the credentials in ${directory} are empty or incomplete (${damaged}), so the Control Plane cannot start here. A power cut soon after a join can cause this"
+# Succeeds if the record has the given step.
+has_recorded_step() {
+  local name="$1"
+  local -A RECORDED
+  load_step_record || abort
+  [[ -n "${RECORDED["${name}"]:-}" ]]
 }
 
-# Exits if ca.crt is the only damaged credential file. That case has a simple fix: copy the file from any other host.
-require_intact_ca_certificate() {
-  local directory="$1"
-  local damaged
-  damaged=$(list_damaged_credential_files "${directory}")
-  if [[ "${damaged}" == 'ca.crt' ]]; then
-    die 78 "${directory}/certificates/ca.crt is empty or incomplete" \
-      'copy certificates/ca.crt from another host of the cluster or from a backup archive, then run this script again'
-  fi
+# Reads the record in RUN_DIR into RECORDED, which maps each step to `TIME [RESULT]`. The caller declares that array.
+load_step_record() {
+  local name entry
+  RECORDED=()
+  load_steps_of_earlier_release || return
+  if [[ ! -e "${RUN_DIR}/steps" ]]; then return 0; fi
+  while read -r name entry; do
+    case "${entry}" in
+      '') ;; # a power cut has torn this line
+      [0-9]*) RECORDED["${name}"]="${entry}" ;;
+      *) RECORDED["${name}"]='' ;;
+    esac
+  done <"${RUN_DIR}/steps"
 }
 
-# Prints the names of the empty or truncated credential files in a data directory, separated by commas.
-list_damaged_credential_files() {
-  local directory="$1"
-  local file damaged=''
-  if ! has_generated_config "${directory}"; then return 0; fi
-  if is_file_truncated "${directory}/generated.config.json" '\}[[:space:]]*$'; then damaged='generated.config.json'; fi
-  for file in "${directory}"/certificates/{ca.crt,etcd-{user,server}.{crt,key}}; do
-    if is_file_truncated "${file}" '-----END [A-Z0-9 ]+-----'; then damaged+="${damaged:+, }${file##*/}"; fi
+# Earlier releases left one file for each step, such as 05-remove-host-2-on-host-1.sh.done. Adds those steps to RECORDED.
+load_steps_of_earlier_release() {
+  local file name
+  local -A renamed=([clear]='client-clear' [restart]='client-restart' ['start-clients']='clients' [returned]='reattach'
+    [closed]='verify')
+  for file in "${RUN_DIR}"/{*.sh.done,started,cleared,joining,returned,closed,superseded,quorum-intact} \
+    "${RUN_DIR}"/{new-machine,new-node,deploying,from-backup}; do
+    if [[ ! -e "${file}" ]]; then continue; fi
+    name="${file##*/}"
+    if [[ "${name}" =~ ^([0-9]+-)?(.+)-on-"${HOST:-}"\.sh\.done$ ]]; then name="${BASH_REMATCH[2]}"; fi
+    RECORDED["${renamed["${name}"]:-${name}}"]=$(get_modification_time "${file}") || return
   done
-  echo "${damaged}"
-}
-
-# Succeeds if a file is readable but cut short, which means that it lacks the given ending (a regular expression).
-is_file_truncated() {
-  local file="$1" ending="$2"
-  local text
-  [[ -r "${file}" ]] || return
-  IFS= read -rd '' text <"${file}" || true # stops at a NUL byte, which a power cut can leave in a file
-  [[ ! "${text}" =~ ${ending} ]]
-}
-
-# Exports the etcd credentials from a data directory for etcdctl. The password goes into the environment, because any
-# user can read a command line.
-load_credentials() {
-  local directory="$1"
-  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
-  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
-  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
-  export ETCDCTL_USER=''
-  if [[ ! -r "${directory}/generated.config.json" ]]; then return 1; fi
-  ETCDCTL_USER=$(jq -Rsr 'fromjson? | objects | select(.etcd_username and .etcd_password)
-    | "\(.etcd_username):\(.etcd_password)"' "${directory}/generated.config.json") || abort
-  [[ -n "${ETCDCTL_USER}" ]]
-}
-
-# == machine.sh
-
-# Exits unless this machine is the host that the script is meant for, and has the tools that every script needs.
-require_expected_host_and_tools() {
-  require_commands jq curl openssl getent ip
-  require_base_tools
-  require_orchestrator_installed
-  require_host_address
-  require_machine_id
-}
-
-# Exits if this machine does not have the inventory's address for HOST, either on an interface or through NAT.
-require_host_address() {
-  local translation
-  if has_interface_with_address "${ADDRESS}"; then return; fi
-  if ! is_own_address "${ADDRESS}"; then
-    translation=$(print_nat_advice "${ADDRESS}")
-    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
-      "run this script on ${HOST}; if its address has changed, add --address with one of this machine's addresses (ip -o address). ${translation}"
-  fi
-  require_hairpin_nat
-}
-
-# Exits if /etc/machine-id differs from the inventory's ID for this host. A replacement machine passes in two cases: it
-# has no etcd credentials yet, or record_machine_id has saved its ID.
-require_machine_id() {
-  local actual='missing' recorded='none'
-  if [[ -z "${MACHINE_ID}" ]] || ! has_generated_config .; then return; fi
-  if [[ -r /etc/machine-id ]]; then actual=$(</etc/machine-id); fi
-  if [[ -r plan-recovery/machine-id ]]; then recorded=$(<plan-recovery/machine-id); fi
-  if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
-    die 78 "this machine's ID is ${actual}, but the inventory has ${MACHINE_ID} for ${HOST}" \
-      "run this script on ${HOST}; if this machine replaces ${HOST}, run: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
-  fi
-}
-
-# == swarm/service.sh
-
-# Exits if Docker, which runs the Control Plane, is not installed.
-require_orchestrator_installed() { require_commands 'docker'; }
-
-# Prints running or stopped for this host's Control Plane.
-get_service_state() {
-  local containers
-  containers=$(get_control_plane_containers) || return
-  if [[ -n "${containers}" ]]; then echo running; else echo stopped; fi
-}
-
-require_service_stopped() {
-  local replicas state
-  if ! poll_until "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader; then
-    die_timed_out 'the Swarm has no leader, or Docker does not answer' \
-      "run ${PREPARE_SCRIPT} again; it keeps the work done so far"
-  fi
-  replicas=$(get_service_spec "${SERVICE}" .Mode.Replicated.Replicas)
-  state=$(get_service_state)
-  if [[ "${replicas}" != 0 || "${state}" != 'stopped' ]]; then
-    die 78 "${SERVICE} must be stopped, but is scaled to ${replicas} and its container is ${state}" \
-      "docker service scale --detach ${SERVICE}=0, then run this script again"
-  fi
-}
-
-# Prints `stopped` if another host's Control Plane is known to be stopped: its Swarm node is ready, and its service is
-# scaled to 0. Otherwise prints what was found, or `silent` if the service cannot be read.
-probe_remote_control_plane() {
-  local host="$1"
-  local replicas node_state
-  if ! replicas=$(probe_replicas "${SERVICE_OF["${host}"]}"); then
-    echo silent
-  elif [[ "${replicas}" != 0 ]]; then
-    echo "its replica count is ${replicas}"
-  elif node_state=$(probe_service_node_state "${SERVICE_OF["${host}"]}") && [[ "${node_state}" == 'ready' ]]; then
-    echo stopped
-  else
-    echo "its node is ${node_state:-silent}"
-  fi
-}
-
-# ==== 2. Addresses ====================================================================================================
-
-# == translation.sh
-# Behind one-to-one NAT, a host's address is not on any of its network interfaces. To a script, that looks like the
-# wrong machine, or like a changed address. So the operator lists such addresses in /etc/plan-nat-addresses.
-
-list_nat_addresses() {
-  local address
-  if [[ ! -r /etc/plan-nat-addresses ]]; then return 0; fi
-  while read -r address _ || [[ -n "${address}" ]]; do
-    if [[ "${address}" == [[:alnum:]]* ]]; then get_ip_addresses "${address}" || return; fi
-  done </etc/plan-nat-addresses
-}
-
-# Succeeds if a host name or address belongs to this machine, either on a network interface or through NAT.
-is_own_address() {
-  local address="$1"
-  local translated ip_addresses ip_address
-  if has_interface_with_address "${address}"; then return 0; fi
-  translated=$(list_nat_addresses) || abort
-  if [[ -z "${translated}" ]]; then return 1; fi
-  ip_addresses=$(get_ip_addresses "${address}") || abort
-  for ip_address in ${ip_addresses}; do
-    if is_listed "${ip_address}" "${translated}"; then return 0; fi
-  done
-  return 1
-}
-
-# Prints advice for an operator whose machine is behind NAT: add its address to /etc/plan-nat-addresses.
-print_nat_advice() {
-  local address="$1"
-  echo "If a router translates ${address} to this machine (NAT): echo ${address} | tee -a /etc/plan-nat-addresses"
-}
-
-# Exits unless this machine can connect to its own translated address (hairpin NAT). The scripts reach this host's API
-# and etcd at that address, but not every router supports such connections. If the connection is refused, tries the
-# API's port on loopback. If that port is closed too, the check passes, because the Control Plane is simply stopped.
-require_hairpin_nat() {
-  local port
-  port=$(probe_port "${API_URL}")
-  if [[ "${port}" == 'silent' ]] || { [[ "${port}" == 'refused' ]] && is_listening "127.0.0.1:${API_URL##*:}"; }; then
-    die 75 "this machine cannot reach itself at ${API_URL}, although /etc/plan-nat-addresses lists that address" \
-      "if ${HOST} has moved, correct that file. Otherwise enable hairpin NAT on the router, or run (until the next reboot): ip address add ${ADDRESS} dev lo"
-  fi
 }
 
 # ==== 6. Quorum =======================================================================================================
 # Decides whether quorum is lost. A recovery never begins beside a cluster that can elect a leader. A server that does
 # not answer may only be cut off, so it does not count as lost unless the operator confirms that it is fenced.
 #
-# Sets: QUORUM_HOSTS, QUORUM_VERDICT, TALLY
-# State in $RUN_DIR: restore-plan.json, revision
+# Sets: EXIT_HOOKS
 # State in plan-recovery/, on disk or in etcd: leader-seen
 
-# == guards.sh
-# Safety checks for phases 1 to 4. Each compares the current state with the restore plan, and stops the script if they
-# differ. They never change the restore plan: only a new run of check.sh does that.
+# == stale-plan.sh
+# Stops phases 1 to 4 if the restore plan no longer fits. The phases do not examine the cluster themselves. Each begins
+# by running check.sh, which is read-only.
 
-# Exits unless phase 1 ran in the last hour and since the last boot, the Control Plane is still stopped, the original
-# data is unchanged, and this is the only recovery. Also loads the restore plan that phase 1 has applied.
-require_restore_plan_still_valid() {
-  local addresses original digest
-  local fix="run ${PREPARE_SCRIPT} again; it keeps the work done so far"
-  load_phase_1_checkpoint
-  load_restore_plan "${RUN_DIR}/restore-plan.json" "${fix}"
-  if [[ "${APPLIED_PLAN}" != "${RESTORE[checksum]}" ]]; then die 78 'phase 1 has not finished on this machine' "${fix}"; fi
-  require_unexpired_plan 'phase 1' "${APPLIED_UPTIME}" "${fix}"
-  addresses=$(format_new_addresses)
-  if [[ "${addresses}" != "${RESTORE[addresses]:-}" ]]; then
-    die 78 "the list of hosts with a new address has changed since phase 1, from ${RESTORE[addresses]:-none} to ${addresses:-none}" "${fix}"
-  fi
-  require_service_stopped
+# Exits unless check.sh finds that nothing has changed which the given job depends on. Its guards look for a returned
+# majority, a newer revision, a second recovery and changed data.
+require_guards_to_pass() {
+  local job="$1"
+  local original
   original=$(get_original_data_dir)
-  lock_etcd_database "${original}/member/snap/db"
-  digest=$(get_data_digest "${original}")
-  if [[ "${digest}" != "${ORIGINAL_DIGEST}" ]]; then die 78 "the data in ${original} has changed since phase 1" "${fix}"; fi
-  require_movable_etcd_data
-  require_no_concurrent_recovery
+  # check.sh locks the original data through descriptor 6. The lock lasts for as long as this script keeps that open.
+  if [[ -e "${original}/member/snap/db" ]]; then exec 6<"${original}/member/snap/db"; fi
+  run_check --before "${job}"
 }
 
-# Locks etcd's database file until the script exits. etcd needs the same lock, so it cannot start on that file
-# meanwhile.
-lock_etcd_database() {
-  local file="$1"
-  local descriptor
-  if [[ ! -e "${file}" ]]; then return; fi
-  exec {descriptor}<"${file}"
-  if ! take_lock "${DEADLINE_STOP}" "${descriptor}"; then
-    die 78 "a process has ${DATA_DIR}/${file} open" 'stop that process (fuser -v lists it), then run this script again'
-  fi
+# Runs check.sh with the given options, and exits if it fails.
+run_check() {
+  EXIT_HOOKS+=(record_old_cluster_leader)
+  run_script_for_phase check.sh --host "${HOST}" "$@" >&3
 }
 
-# Exits unless every server that was running in phase 1 still answers, or was stopped by this recovery. If a server has
-# gone missing, someone may have stopped it to run a second recovery there. Two recoveries would cause split brain.
-require_no_concurrent_recovery() {
-  local host
-  for host in ${RESTORE[survivors]:-}; do
-    if ! poll_until "${DEADLINE_FRESH}" "${host}, which was running in phase 1" \
-      'running|stopped' probe_surviving_server "${host}"; then
-      die_timed_out "${host} was running in phase 1 and no longer answers, so someone else may be recovering it" \
-        "make sure that nobody else is recovering that host, then run ${PREPARE_SCRIPT} again and confirm that ${host} is fenced"
-    fi
-  done
-}
-
-# Prints `running` if another server's etcd is listening. Otherwise prints the state of that server's service.
-probe_surviving_server() {
-  local host="$1"
-  if is_listening "${PEER_URL_OF["${host}"]}"; then echo running; else probe_remote_control_plane "${host}"; fi
-}
-
-# Exits unless the other servers still have no leader and no majority, and none has newer data. Each of phases 2 to 4
-# repeats this check, because a fenced host may have come back.
-# The argument is the connection timeout, usually 0.3 s to keep the outage short. It is omitted just before other hosts
-# can reach the restored data. The default timeout is longer, so TCP has time to resend a lost packet.
-require_no_other_cluster() {
-  local seconds="${1:-}" revision
-  assess_quorum_of_servers "${OTHER_SERVERS[*]}" "${seconds}"
-  if [[ "${QUORUM_VERDICT}" == 'kept' ]]; then record_old_cluster_leader "${RESTORE[currentRevision]:-}"; fi
-  require_no_etcd_leader
-  require_no_majority 'power them off and run this script again, or return to the old cluster with rollback.sh'
-  if has_started_restored_cluster; then return 0; fi
-  revision=$(<"${RUN_DIR}/revision")
-  require_no_newer_data_elsewhere "${revision}"
-  if has_seen_old_cluster_leader; then
-    die 78 'the old cluster has had a leader since phase 1, so a replica may have taken over there' \
-      "run ${PREPARE_SCRIPT} again; it keeps the work done so far"
-  fi
-}
-
-# Writes a marker file which says that the old cluster has had a leader without this host. The file is needed because
-# the operator may power that leader off, and no later probe would see it. The argument is the revision of this host's
-# etcd data. A dry run writes the file only if its restore plan may be applied later: with --save-plan, or under an
-# interactive recover.sh.
+# Runs when a phase exits. If check.sh has seen the old cluster with a leader, saves that evidence of a network partition
+# with the revision of this host's etcd data. The operator may power that leader off, and no later probe would see it.
+# A dry run saves it only if its restore plan may be applied later: with --save-plan, or under an interactive recover.sh.
 record_old_cluster_leader() {
-  local revision="$1"
+  local revision=''
+  if [[ -e "${SCRATCH}/leader-seen" ]]; then revision=$(<"${SCRATCH}/leader-seen"); fi
   if [[ -z "${revision}" ]]; then return 0; fi
   if is_dry_run && [[ -z "${OPTIONS['--save-plan']:-}" ]] && ! can_prompt_operator; then return 0; fi
   run mkdir -p -- plan-recovery
   run write_file plan-recovery/leader-seen <<<"${revision}"
 }
 
-# Succeeds if the restore plan treats this host's etcd data as current, although the old cluster has gone on without it.
-# The evidence is the marker file of record_old_cluster_leader. It counts only until this host's revision has risen.
-has_seen_old_cluster_leader() {
-  [[ -n "${RESTORE[currentRevision]:-}" && -e plan-recovery/leader-seen ]] \
-    && ((RESTORE[currentRevision] <= $(<plan-recovery/leader-seen)))
-}
-
 # ==== 5. State ========================================================================================================
 
-# == restore-plan.sh
-# The restore plan lists everything that phases 1 to 4 will do. check.sh writes it, and phase 1 stores it in RUN_DIR.
+# == set-aside.sh
 
-# Reads a restore plan into RESTORE, and exits unless it is intact and was made for this host with this bundle.
-load_restore_plan() {
-  local file="$1" fix="$2"
-  local fields checksum name value
-  declare -gA RESTORE=()
-  if [[ ! -f "${file}" ]]; then die 78 "the restore plan ${file} does not exist" "${fix}"; fi
-  fields=$(get_output_allowing_failure '^[25] .*(jq: error|parse error)' jq_read_restore_plan -nrcS "${file}")
-  checksum=$(sha256sum <<<"${fields%%$'\n'*}")
-  while read -r name value; do RESTORE["${name:-none}"]="${value}"; done <<<"${fields#*$'\n'}"
-  if [[ "${RESTORE[format]:-} ${RESTORE[checksum]:-}" != "restore-plan/1 ${checksum%% *}" ]]; then
-    die 78 "${file} is damaged, has been edited, or is not a restore plan" "${fix}"
-  elif [[ "${RESTORE[recoveryHost]}" != "${HOST}" ]]; then
-    die 78 "${file} is a restore plan for ${RESTORE[recoveryHost]}, not ${HOST}" "${fix}"
-  elif [[ "${RESTORE[bundle]}" != "${PLAN}" ]]; then
-    die 78 "${file} was made with another bundle" "use that bundle, or ${fix}"
-  fi
-}
+is_original_etcd_moved_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
 
-# Exits unless the restore plan is from this boot, and has not expired. It expires an hour after `event`, which is the
-# check or phase 1. `since` is the system's uptime at that event, and `fix` is the advice for the error message.
-require_unexpired_plan() {
-  local event="$1" since="$2" fix="$3"
-  local uptime
-  uptime=$(get_uptime)
-  if [[ "${RESTORE[boot]}" != "$(</proc/sys/kernel/random/boot_id)" ]]; then
-    die 78 "this machine has rebooted since ${event}" "${fix}"
-  elif ((uptime - since >= 3600)); then
-    die 78 "the restore plan has expired: ${event} ran more than an hour ago" "${fix}"
-  fi
-}
-
-# Prints the addresses that differ from the inventory's, as HOST=ADDRESS,... (the format of --moved).
-format_new_addresses() {
-  local host moves=''
-  for host in "${HOSTS[@]}"; do
-    if has_moved "${host}"; then moves+="${moves:+,}${host}=${ADDRESSES_OF["${host}"]%% *}"; fi
-  done
-  echo "${moves}"
-}
-
-# == read-restore-plan.jq
-
-# Converts a restore plan into lines for bash. Line 1 is the plan without its checksum, so that the caller
-# can recompute the checksum. Each further line is NAME VALUE, for a field that the phases use.
-jq_read_restore_plan() {
-  jq '
-    [inputs] | select(length == 1)[0]
-    | del(.checksum), ({checksum, format, steps, fence, survivors} + .promotion + .facts.options
-      + (.facts | {recoveryHost: .host, bundle, recovery, boot, uptime, addresses, fileRevision: .data.fileRevision})
-      + {decisions: [.facts.decisions | to_entries[] | "\(.key)=\(.value)"]}
-      + (.facts.backup | {backupFile: .file, backupRevision: .revision, backupMember: .member})
-      + (.facts.orchestrator | del(.settings))
-      + (.facts.servers | map({"server:\(.id)": [.state, .revision // "unknown"]}) | add)
-      | to_entries[] | select(.value) | "\(.key) \([.value] | flatten | map(tostring) | join(" "))")' "$@"
+# Prints the current path of the original etcd directory, which this recovery may already have moved aside.
+get_original_data_dir() {
+  if is_original_etcd_moved_aside; then echo "${RUN_DIR}/before/etcd"; else echo etcd; fi
 }
 
 # ==== 2. Addresses ====================================================================================================
@@ -954,16 +623,6 @@ record_new_addresses() {
   if [[ "${moves}" != "${SAVED_ADDRESS_CHANGES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
 }
 
-# Succeeds if a host's IP address differs from the inventory's.
-has_moved() {
-  local host="$1"
-  [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
-}
-
-# Succeeds if this host's certificates and configuration may have an old IP address: the host has moved, or --address is
-# given. --address counts even if it matches the inventory, because the inventory may be newer than those files.
-has_own_address_changed() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
-
 # Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host whose IP address differs from the one in the inventory.
 list_address_changes() {
   local moved_host
@@ -972,495 +631,11 @@ list_address_changes() {
   done | sort
 }
 
-# ==== 4. Service ======================================================================================================
-
-# == swarm/docker.sh
-
-# Runs a Docker command, and retries it on failure, because a Swarm is unreliable for a minute after it loses managers.
-# A command is not repeated if it has taken effect despite its error. A permanent error, such as "not found", ends the
-# script. Such errors are recognized by their text, because Docker has no separate exit status for them.
-docker_retry() {
-  local error_file="${SCRATCH}/docker-error.${BASHPID}" limit="${DEADLINE_SWARM}"
-  local output error deadline now spec_before LAST_STATE reported=''
-  # Allow more time for --constraint-add, which pins a service to a manager that has just joined. The join of a manager
-  # in another region can block changes to the Swarm for minutes.
-  if is_one_of --constraint-add "$@"; then limit="${DEADLINE_JOIN}"; fi
-  spec_before=$(get_spec_before_update "$@") || return
-  deadline=$(get_deadline "${limit}") || return
-  until { output=$(docker_once "$@"); } 2>"${error_file}"; do
-    error=$(tail -n 1 -- "${error_file}") || return
-    now=$(get_uptime) || return
-    if grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
-      die 75 "docker $* failed: ${error}" 'check docker info, then run this script again'
-    elif ((now >= deadline)); then
-      die_timed_out "docker $* failed: ${error:-no answer}" \
-        'check docker info, then run this script again; if Docker hangs: systemctl restart docker'
-    fi
-    if [[ -z "${reported}" ]]; then
-      info "Retrying docker ${*:1:2} for up to $((limit * ${WAIT_FACTOR:-1})) s: ${error:-no answer}"
-    fi
-    reported='yes'
-    sleep 3
-    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" 'run systemctl restart docker here' \
-      'done|repeatable' probe_docker_command_effect "${spec_before}" "$@"
-    if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
-  done
-  if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
-}
-
-# Runs a Docker command without retries, for probes. The timeout allows for Docker's 20 s wait for a Swarm leader.
-docker_once() { with_timeout 30 'docker' "$@"; }
-
-# Prints the IDs of the running containers of this host's Control Plane.
-get_control_plane_containers() { docker_retry ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
-
-# Prints a value of a service's spec, given as a jq filter, or nothing.
-get_service_spec() {
-  local service="$1" filter="$2"
-  docker_retry service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
-}
-
-# Prints a Swarm service's replica count. Gives up after 3 s, rather than wait for the Swarm to find a leader.
-probe_replicas() {
-  local service="$1"
-  with_timeout 3 'docker' service inspect "${service}" | jq -ne 'input[0].Spec.Mode.Replicated.Replicas | numbers'
-} 2>/dev/null
-
-# Prints `elected` if the Swarm has a leader, and otherwise `none`. Without a leader, "docker node ls" fails or hangs.
-probe_swarm_leader() {
-  local error status=0
-  local leaderless='does not have a leader|no elected cluster leader|deadline ?exceeded|code = (unavailable|canceled)'
-  local no_manager='not a swarm manager|swarm is encrypted|certificates have expired'
-  error=$(docker_once node ls --quiet 2>&1 >/dev/null) || status=$?
-  if ! has_valid_answer "^124 |^1 .*(${leaderless}|${no_manager})" "${status}" "${error}"; then
-    printf '%s\n' "${error}" >&2
-    return "${status}"
-  fi
-  if ((status == 0)); then echo elected; else echo none; fi
-}
-
-# == swarm/repetition.sh
-# Decides whether to retry a Docker command after a timeout, when the command may have taken effect anyway. Most
-# commands are safe to repeat. The exceptions are:
-# - service update --force, which would restart the service again
-# - service update --constraint-add, which would add a duplicate
-# - service update --mount-add, after which a lost server's service would never start when the server returns
-# - swarm leave, node update --label-rm, service create and service rm, which fail the second time
-
-# Prints a service's current spec if the arguments are a "docker service update" that must not run twice. Otherwise
-# prints nothing. If the update times out, the caller compares the specs to learn whether it has taken effect.
-get_spec_before_update() {
-  local unrepeatable='^service update (.* )?--(force|constraint-add|mount-add) '
-  if [[ "$*" =~ ${unrepeatable} ]]; then
-    docker_retry service inspect "${*: -1}" | jq -c '.[0].Spec'
-  fi
-}
-
-# Checks a Docker command that has reported a failure. Prints `done` if it has taken effect anyway, or `repeatable` if
-# it may be run again.
-probe_docker_command_effect() {
-  local spec_before="$1" command="${*:2}" target="${*: -1}"
-  local is_done='false' name
-  if [[ -n "${spec_before}" ]]; then
-    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old') || return
-  elif [[ "${command}" == 'swarm leave '* ]]; then
-    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"') || return
-  elif [[ "${command}" =~ ^node\ update\ --label-rm\ ([^ ]+) ]]; then
-    name="${BASH_REMATCH[1]}"
-    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null') || return
-  elif [[ "${command}" =~ ^service\ create\ .*--name\ ([^ ]+) ]]; then
-    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false) || return
-  elif [[ "${command}" == 'service rm '* ]]; then
-    is_done=$(probe_service_existence "${target}" false true) || return
-  fi
-  case "${is_done}" in
-    true) echo 'done' ;;
-    false) echo repeatable ;;
-    *) return 1 ;;
-  esac
-} 2>/dev/null
-
-# Checks whether a Swarm service exists, and prints the word `if_present` or `if_absent`. Fails if Docker cannot tell.
-probe_service_existence() {
-  local service="$1" if_present="$2" if_absent="$3"
-  local error
-  if error=$(docker_once service inspect "${service}" 2>&1 >/dev/null); then
-    echo "${if_present}"
-  elif [[ "${error,,}" == *'no such service'* ]]; then
-    echo "${if_absent}"
-  else
-    return 1
-  fi
-}
-
-# ==== 5. State ========================================================================================================
-
-# == set-aside.sh
-
-# Prints a digest of the names, inodes, sizes and modification times of the files in an etcd data directory. Renaming
-# the directory does not change the digest, but writing, replacing or deleting a file does.
-get_data_digest() {
-  local directory="$1"
-  if [[ -d "${directory}/member" ]]; then
-    find "${directory}/member" -ignore_readdir_race -type f -printf '%f %i %s %T@\n'
-  fi | sort | sha256sum
-}
-
-is_original_etcd_moved_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
-
-# Prints the current path of the original etcd directory, which this recovery may already have moved aside.
-get_original_data_dir() {
-  if is_original_etcd_moved_aside; then echo "${RUN_DIR}/before/etcd"; else echo etcd; fi
-}
-
-# ==== 4. Service ======================================================================================================
-
-# == swarm/placement.sh
-
-# Prints the state of the Swarm node that a service runs on, such as ready or down.
-probe_service_node_state() {
-  local service="$1"
-  local node task
-  node=$(docker_once service inspect "${service}" | jq -r '[.[0].Spec.TaskTemplate.Placement.Constraints[]?
-    | capture("^ *node.(id|hostname) *== *(?<node>[^ ]+)").node] | last // empty') || return
-  if [[ -z "${node}" ]]; then # the service is placed by a node label, so use its latest task's node
-    task=$(docker_once service ps -q "${service}" | sed -n 1p) || return
-    node=$(docker_once inspect "${task}" | jq -r '.[0].NodeID // empty') || return
-  fi
-  probe_swarm_node_state "${node}"
-} 2>/dev/null
-
-# Prints the state of a Swarm node, such as ready or down.
-probe_swarm_node_state() {
-  local node="$1"
-  docker_once node inspect --format '{{.Status.State}}' "${node:-none}" | grep .
-} 2>/dev/null
-
-# ==== 6. Quorum =======================================================================================================
-
-# == quorum.sh
-# Verifies that quorum is really lost, before a recovery creates a new cluster.
-#
-# Problem: if the old cluster can still elect a leader, restoring a second one causes split brain. A server that does
-# not answer may only be behind a network partition.
-# Rule: a recovery proceeds only if all of these are true:
-# - No server has a leader, and too few voting members can run to elect one.
-# - The operator confirms that every unreachable server is fenced.
-# - No running server has newer data than the data to be restored.
-# Reason: no probe can tell a powered-off server from a partitioned one, and the restore discards every other server's
-# etcd data.
-
-# Decides from the latest probes of the servers whether quorum is lost. Sets QUORUM_VERDICT (such as `lost` or `kept`),
-# QUORUM_HOSTS (the servers that cause that result) and TALLY (a phrase that says how many voting members can run).
-assess_quorum_from_probes() {
-  local host result
-  result=$(
-    for host in "${SERVERS[@]}"; do
-      echo "${host} ${STATE_OF["${host}"]:-unreachable} ${VOTERS_OF["${host}"]:-}"
-    done | jq_assess_server_probes -Rnr
-  )
-  IFS=';' read -r QUORUM_VERDICT QUORUM_HOSTS TALLY <<<"${result}"
-}
-
-# Exits unless etcd has stopped at the former address of every server that has moved.
-# Then probes the given servers, and decides whether quorum is lost. `seconds` is the connection timeout.
-assess_quorum_of_servers() {
-  local servers="$1" seconds="${2:-}"
-  require_no_etcd_at_old_addresses "${seconds}"
-  probe_etcd_servers "${servers}" "${seconds}"
-  if is_one_of unknown "${STATE_OF[@]}"; then
-    sleep 2 # a server may be starting or stopping right now
-    probe_etcd_servers "${servers}" "${seconds}"
-  fi
-  assess_quorum_from_probes
-}
-
-# Exits if the latest probes have found a server that has a leader, or might have one.
-require_no_etcd_leader() {
-  local host="${QUORUM_HOSTS%% *}"
-  if [[ "${QUORUM_VERDICT}" == 'kept' ]] && has_marker_file id; then
-    die 78 "${host} has a leader: continuing would cause split brain" \
-      "keep that cluster and roll back here with rollback.sh, or power ${host} off and run bash recover.sh"
-  elif [[ "${QUORUM_VERDICT}" == 'kept' ]]; then
-    die 78 "${host} has a leader: quorum is not lost" \
-      "start the hosts that are down, or replace a destroyed one with bash recover.sh --replace HOST. If ${host} was recovered, run the recover.sh of its bundle here"
-  elif [[ "${QUORUM_VERDICT}" == 'inconclusive' ]]; then
-    die 75 "${host} accepts connections but does not answer, so it may have a leader" \
-      "run this script again in a minute; if it still hangs, stop the Control Plane on ${host}"
-  fi
-}
-
-# Exits unless the latest probes show that too few voting members can run to elect a leader.
-require_no_majority() {
-  local fix="$1"
-  if [[ "${QUORUM_VERDICT}" == 'unknown-voter' ]]; then require_server_in_inventory "${QUORUM_HOSTS%% *}"; fi
-  if [[ "${QUORUM_VERDICT}" != 'lost' ]]; then die 78 "${QUORUM_HOSTS} can elect a leader: ${TALLY}" "${fix}"; fi
-}
-
-# Exits if a voting member is not in this bundle's inventory. The scripts could neither probe such a server, nor have it
-# fenced, nor keep it stopped.
-require_server_in_inventory() {
-  local name="$1"
-  if ! is_one_of "${name}" "${SERVERS[@]}"; then
-    die 78 "${name} is a server of this cluster, but not in this bundle's inventory" \
-      'use a current bundle, or add that server to the inventory and compile again'
-  fi
-}
-
-# Exits if another running server has, or might have, newer data than this revision.
-require_no_newer_data_elsewhere() {
-  local revision="$1"
-  local running host first=''
-  if has_marker_file id; then first='roll back here with rollback.sh, then '; fi
-  running=$(get_other_servers_in_state running)
-  for host in ${running}; do
-    if [[ "${REVISION_OF["${host}"]}" == 'unknown' ]]; then
-      die 75 "could not read the revision of ${host}, which may have newer data" \
-        "run this script again in a minute; or, to discard any changes that only ${host} has, power ${host} off and fence it"
-    elif ((${REVISION_OF["${host}"]} > revision)); then
-      die 78 "${host} has newer data: revision ${REVISION_OF["${host}"]}, against ${revision} here" \
-        "${first}recover on ${host} ${OTHER_BUNDLE_ADVICE}; or, to discard those changes, power ${host} off and fence it"
-    fi
-  done
-}
-
-# ==== 2. Addresses ====================================================================================================
-
-# == former-addresses.sh
-# Finds etcd members and certificates that still use a host's old IP address after that address has changed.
-
-# Exits unless etcd has stopped at each moved server's old IP address. A machine at the old address could still be
-# running the old cluster. The other checks would miss that machine, because they probe only the new address.
-require_no_etcd_at_old_addresses() {
-  local seconds="${1:-1.3}" # allows for one lost packet
-  local host former url listening fix
-  local -A host_at=()
-  for host in "${!FORMER_ADDRESS_OF[@]}"; do
-    former="${FORMER_ADDRESS_OF["${host}"]}"
-    if ! is_one_of "${host}" "${SERVERS[@]}" || has_interface_with_address "${former}"; then continue; fi
-    url=$(get_url_with_address "${PEER_URL_OF["${host}"]}" "${former}")
-    host_at["${url}"]="${host}"
-  done
-  if ((${#host_at[@]} == 0)); then return 0; fi
-  listening=$(get_listening_endpoints "${seconds}" "${!host_at[@]}")
-  if [[ -n "${listening}" ]]; then
-    host="${host_at["${listening%%$'\n'*}"]}" former="${FORMER_ADDRESS_OF["${host}"]}"
-    fix="power that machine off, then run this script again. Only if that machine is not part of this cluster, leave it on, and run: ip route add unreachable ${former}"
-    if [[ "${host}" == "${HOST}" ]]; then
-      fix="first check that this address belongs to another machine. $(print_nat_advice "${former}"), and leave out --address. Otherwise ${fix}"
-    fi
-    die 78 "etcd is listening at ${former}, the former address of ${host}, which risks split brain" "${fix}"
-  fi
-}
+# #### Rarer paths #####################################################################################################
 
 # ==== 3. Cluster ======================================================================================================
 # Clients for etcd and the Control Plane's API, and a temporary etcd for reading and editing etcd data while the Control Plane is stopped or has no quorum.
 # Credentials reach a client through its environment or a file, never as an argument.
-#
-# Sets: HAS_LEADER_OF, REVISION_OF, STATE_OF, VOTERS_OF
-
-# == members.sh
-
-# Calls one of etcd's HTTP endpoints. These work without quorum, because they need only a client certificate. etcdctl
-# fails without quorum, because it must log in, and a login needs quorum.
-etcd_http_request() {
-  local seconds="$1"
-  http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
-}
-
-# Asks the etcd member at a client URL whether it has a leader. Prints yes, no, or silent if there is no usable answer.
-probe_etcd_has_leader() {
-  local client_url="$1"
-  local health
-  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") \
-    || is_http_or_network_error || return
-  case "${health}" in
-    *'"health":"true"'*) echo yes ;;
-    *'RAFT NO LEADER'*) echo no ;;
-    *) echo silent ;;
-  esac
-}
-
-# Prints the voting members that an etcd member knows of, separated by commas. This asks the peer port, which answers
-# even without a leader.
-get_known_voters() {
-  local peer_url="$1"
-  etcd_http_request 5 --http1.1 "${peer_url}/members" \
-    | jq -ner 'input | map(select(.isLearner | not) | .name // "" | sub("^$"; "(unstarted)"))
-        | select(length > 0) | join(",")' 2>/dev/null
-}
-
-# Prints an etcd member's current revision, read from its /metrics endpoint.
-get_revision_from_metrics() {
-  local client_url="$1"
-  etcd_http_request 5 "${client_url}/metrics" \
-    | awk '$1 == "etcd_debugging_mvcc_current_revision" { printf "%.0f\n", $2; found = 1 } END { exit !found }'
-}
-
-# Prints an etcd member's revision, read from its peer port. This works even if the member has had no leader since it
-# started. Its client port does not answer in that state.
-get_revision_from_peer_port() {
-  local peer_url="$1"
-  etcd_http_request "${DEADLINE_ETCD}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
-    | jq -ne 'input.header.revision | numbers' 2>/dev/null
-}
-
-# Prints the state of a server, from the first of its addresses that answers:
-#   serving                          it has a leader
-#   running REVISION VOTERS LEADER   its etcd answers, but shows no leader. REVISION may be `unknown`. LEADER is `no`
-#                                    if etcd reported "no leader", or `silent` if only its peer port answers
-#   uninitialized                    it has no data
-#   unreachable                      no port accepts a connection, which does not prove that it is off
-#   unknown                          a port is open, but there is no usable answer
-# The default connection timeout, 1.3 s, leaves time for TCP to retransmit one lost packet.
-probe_server() {
-  local host="$1" seconds="${2:-1.3}"
-  local addresses="${ADDRESSES_OF["${host}"]}" address api_url client_url peer_url listening
-  # If this host's IP address has changed, its certificate may not cover the new one yet, so probe it on loopback.
-  if [[ "${host}" == "${HOST}" ]] && has_own_address_changed; then addresses='127.0.0.1'; fi
-  for address in ${addresses}; do
-    api_url=$(get_url_with_address "${API_URL_OF["${host}"]}" "${address}") || return
-    client_url=$(get_url_with_address "${CLIENT_URL_OF["${host}"]}" "${address}") || return
-    peer_url=$(get_url_with_address "${PEER_URL_OF["${host}"]}" "${address}") || return
-    listening=$(get_listening_endpoints "${seconds}" "${api_url}" "${client_url}" "${peer_url}") || return
-    if [[ -n "${listening}" ]]; then
-      probe_server_at_urls "${api_url}" "${client_url}" "${peer_url}" || return
-      return
-    fi
-  done
-  echo unreachable
-}
-
-# Does the work of probe_server for one address with an open port: prints the server's state, such as `serving`.
-probe_server_at_urls() {
-  local api_url="$1" client_url="$2" peer_url="$3"
-  local has_leader api_state='silent' voters revision
-  has_leader=$(probe_etcd_has_leader "${client_url}") || return
-  if [[ "${has_leader}" == 'silent' ]]; then api_state=$(probe_api "${api_url}" 2) || return; fi
-
-  if [[ "${has_leader}" == 'yes' || "${api_state}" == 'serving' ]]; then
-    echo serving
-  elif voters=$(get_known_voters "${peer_url}"); then
-    if [[ "${has_leader}" == 'silent' ]] || ! revision=$(get_revision_from_metrics "${client_url}"); then
-      revision=$(retry_once get_revision_from_peer_port "${peer_url}") || revision='unknown'
-    fi
-    echo "running ${revision} ${voters} ${has_leader}"
-  else
-    echo "${api_state/silent/unknown}"
-  fi
-}
-
-# Probes servers in parallel. Stores the results by host in STATE_OF, REVISION_OF, VOTERS_OF and HAS_LEADER_OF.
-probe_etcd_servers() {
-  local servers="$1" seconds="${2:-}"
-  local answers host state revision voters has_leader
-  declare -gA STATE_OF=() REVISION_OF=() VOTERS_OF=() HAS_LEADER_OF=()
-  if [[ -z "${servers}" ]]; then return; fi
-  answers=$(query_each_in_parallel "${servers}" describe_server "${seconds}")
-  while read -r host state revision voters has_leader; do
-    STATE_OF["${host}"]="${state}"
-    REVISION_OF["${host}"]="${revision:-unknown}"
-    VOTERS_OF["${host}"]="${voters}"
-    # shellcheck disable=SC2034  # only check.sh reads it
-    HAS_LEADER_OF["${host}"]="${has_leader}"
-    debug "${host}: ${STATE_OF["${host}"]}, revision ${REVISION_OF["${host}"]}, voters ${VOTERS_OF["${host}"]:-unknown}"
-  done <<<"${answers}"
-}
-
-# Probes a server, and prints its name and state on one line, such as `host-2 serving`.
-describe_server() {
-  local seconds="$1" host="$2"
-  printf '%s ' "${host}"
-  probe_server "${host}" "${seconds}"
-}
-
-# Prints the other servers that were in the given state when they were last probed.
-get_other_servers_in_state() {
-  local state="$1"
-  local host
-  for host in "${OTHER_SERVERS[@]}"; do
-    if [[ "${STATE_OF["${host}"]:-}" == "${state}" ]]; then echo "${host}"; fi
-  done | paste -sd ' '
-}
-
-# == api.sh
-
-# Calls the Control Plane API. Takes a timeout in seconds, followed by curl's arguments.
-api_request() {
-  local seconds="$1"
-  http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
-}
-
-# Prints the state of the API at a URL: serving, uninitialized (it belongs to no cluster yet), or silent (any other
-# answer, or none). /v1/version is not used for this, because it answers even without data or quorum.
-probe_api() {
-  local url="$1" seconds="${2:-5}"
-  local http_status
-  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || is_http_or_network_error \
-    || return
-  case "${http_status}" in
-    200) echo serving ;;
-    409) echo uninitialized ;;
-    *) echo silent ;;
-  esac
-}
-
-# ==== 6. Quorum =======================================================================================================
-
-# == assess-server-probes.jq
-
-# Decides whether quorum is lost. Reads one line for each server: ID STATE VOTING_MEMBERS. Prints the
-# verdict, the servers on which it is based, and a phrase for the operator. For example:
-#   lost;host-1;1 of 3 voting members can run, 2 required
-jq_assess_server_probes() {
-  jq '
-    # The rule that decides whether quorum is lost, for phases 1 to 4 and triage.sh.
-    # watch.sh has its own version of the rule, and tests check that the two agree.
-    # The input lists every server as {id, state, voters}. `state` is a result of probe_server, or `startable` for a
-    # stopped member with intact data. `voters` is the list of voting members that the server reports, or null.
-
-    # Returns how many members of the input list make a majority.
-    def quorum_size: length / 2 | floor + 1;
-    # Returns the IDs of the servers that are in any of the given states.
-    def ids_in(states): map(select(.state | IN(states)).id);
-
-    # Returns each server'\''s list of voting members, because the servers can disagree. If no server reports a list,
-    # returns the inventory'\''s servers as the only list.
-    def reported_voter_lists: [.[].voters | values] as $lists | if $lists == [] then [map(.id)] else $lists end;
-    # Returns the voting members that are not in the inventory.
-    def list_unknown_voters: (reported_voter_lists | add | unique) - map(.id) - ["(unstarted)"];
-
-    # Counts the voting members that can run. If the servers report different member lists, this uses the list
-    # with the best chance of a majority. A majority in any one list means that quorum is not lost.
-    def count_voters:
-      ids_in("running", "startable") as $can_run
-      | reported_voter_lists
-      | map({total: length, required: quorum_size, available: map(select(IN($can_run[])))}
-        | .missing = .required - (.available | length))
-      | min_by(.missing);
-
-    # Decides whether quorum is lost. Returns the `verdict`, and in `hosts` the servers that it is based on.
-    # The verdict is `lost` only if all of these are true:
-    # - No server reports a leader, and no server'\''s state is `unknown`.
-    # - Every voting member is in the inventory.
-    # - Too few members can run to elect a leader.
-    def assess_quorum:
-      count_voters as $count
-      | if ids_in("serving") != [] then {verdict: "kept", hosts: ids_in("serving")}
-        elif ids_in("unknown") != [] then {verdict: "inconclusive", hosts: ids_in("unknown")}
-        elif list_unknown_voters != [] then {verdict: "unknown-voter", hosts: list_unknown_voters}
-        elif $count.missing <= 0 then {verdict: "electable", hosts: $count.available}
-        else {verdict: "lost", hosts: $count.available} end
-      | . + ($count | {required, missing,
-          tally: "\(.available | length) of \(.total) voting members can run, \(.required) required"});
-    [inputs | split(" ") as [$id, $state, $voters]
-      | {$id, $state, voters: (if $voters == "" then null else $voters | split(",") end)}]
-    | assess_quorum | "\(.verdict);\(.hosts | join(" "));\(.tally)"' "$@"
-}
-
-# #### Rarer paths #####################################################################################################
-
-# ==== 3. Cluster ======================================================================================================
 
 # == etcd-server.sh
 
@@ -1526,8 +701,52 @@ stage_restored_data() {
 # Messages, options, waits, tools and files. Nothing here knows about a cluster.
 # An error says what failed and what to do next. Every wait has a limit. Data is renamed, never deleted.
 #
-# Sets: BUNDLED_TOOLS_DIR, HEARTBEAT_PID, LAST_STATE, OPTIONS, PATH, PLAN_HEARTBEAT_FD, PLAN_TERMINAL_RELAY,
+# Sets: BUNDLED_TOOLS_DIR, EXIT_HOOKS, HEARTBEAT_PID, OPTIONS, PATH, PLAN_HEARTBEAT_FD, PLAN_TERMINAL_RELAY,
 #   PLAN_VERIFIED_TOOLS, WAIT_FACTOR
+
+# == child-scripts.sh
+# Some jobs, such as promotion and row repair, are scripts of their own, which other scripts start as one of their steps.
+
+# Runs another recovery script under this script's lock, and returns its exit status. The child runs in the background,
+# because bash delays signal handlers during a foreground command. The argument `name` is used for the child's PID file,
+# so that parallel children do not share a file.
+run_child_script() {
+  local name="$1" script="$2" arguments=("${@:3}")
+  local pid_file="${SHARED_SCRATCH}/child-script.${name}" status=0
+  PLAN_LOCK_FD="${LOCK_FD}" bash "${script}" "${arguments[@]}" <&0 &
+  echo "$!" >"${pid_file}"
+  wait "$!" || status=$?
+  rm -f -- "${pid_file}" || abort
+  if ((status == 137)); then die 75 "${script##*/} was killed, and could not finish" 'run this script again'; fi
+  return "${status}"
+}
+
+# Runs another script of this bundle, and exits if it fails. Passes on common options such as --verbose.
+run_bundle_script() {
+  local name="${1##*/}" script="${SELF%/*/*}/$1" arguments=("${@:2}")
+  local given status=0
+  local -a options=()
+  if [[ ! -f "${script}" ]]; then die 69 "${script} is missing" 'copy the reviewed bundle again'; fi
+  given=$(list_given_options --address --moved --incident --verbose --wait-factor)
+  if [[ -n "${given}" ]]; then mapfile -t options <<<"${given}"; fi
+  EXIT_HOOKS+=(stop_child_scripts)
+  run_child_script "${name%.sh}" "${script}" "${arguments[@]}" "${options[@]}" || status=$?
+  # Status 3 is a success: the dry run has passed. On a failure, exit silently, as the child has printed its own error.
+  if ((status != 0 && status != 3)); then exit "$((status == 1 ? 70 : status))"; fi
+}
+
+# Runs check.sh, or a script in rare/, from one of phases 1 to 4. The child shares the phase's temporary directory, so a
+# backup is extracted only once, and the operator enters the backup key only once.
+run_script_for_phase() { PLAN_SCRATCH="${SCRATCH}" run_bundle_script "$@"; }
+
+# Stops the child scripts and waits for them, so that no child makes a change after this script has exited.
+stop_child_scripts() {
+  local pid_file pid
+  for pid_file in "${SCRATCH}"/child-script.*; do
+    if ! read -r pid <"${pid_file}" || ! kill "${pid}"; then continue; fi
+    wait_for_process "${DEADLINE_FRESH}" "${pid}"
+  done
+}
 
 # == data-directory.sh
 
@@ -1547,44 +766,6 @@ has_any_file() {
   return 1
 }
 
-# Exits unless the etcd data and credentials are writable, and contain no symlink or mount point.
-# A recovery moves the old data out of the way by renaming it, which is atomic only within one writable file system.
-require_movable_etcd_data() {
-  local path blockers
-  local -a renamed=(etcd certificates generated.config.json)
-  blockers=$(
-    for path in "${renamed[@]}"; do
-      if [[ -e "${path}" || -L "${path}" ]]; then find "${path}" -ignore_readdir_race -type l; fi
-    done
-    if [[ -L plan-recovery ]]; then echo plan-recovery; fi
-    get_mounts_blocking_rename
-  )
-  if [[ -n "${blockers}" ]]; then
-    die 78 "${DATA_DIR} has a symlink or mount point at: ${blockers}" \
-      'replace each of those paths with a real directory or file that has the same data'
-  fi
-  for path in . "${renamed[@]}"; do
-    if [[ -e "${path}" && ! -w "${path}" ]]; then
-      die 78 "${DATA_DIR}/${path} is read-only" 'make it writable; findmnt and lsattr show why it is read-only'
-    fi
-  done
-}
-
-# Prints the mount points that would prevent renaming the etcd data or the credentials. Other mount points in the data
-# directory are allowed, because databases and backups may have their own disks.
-get_mounts_blocking_rename() {
-  local escaped mount_point
-  while read -r _ _ _ _ escaped _; do
-    printf -v mount_point '%b' "${escaped//\\/\\0}" # the kernel writes a space as \040
-    case "${mount_point#"${PWD}/"}" in
-      etcd | etcd/* | certificates | certificates/* | generated.config.json | plan-recovery)
-        printf '%s\n' "${mount_point#"${PWD}/"}"
-        ;;
-      *) ;;
-    esac
-  done </proc/self/mountinfo
-}
-
 # Writes standard input to a file, which appears complete or not at all, even across a power cut.
 write_file() {
   local path="$1"
@@ -1594,12 +775,15 @@ write_file() {
   flush_to_disk "${path%/*}"
 }
 
-# Succeeds if a Control Plane has written its generated.config.json into a data directory. A file with only {} does not
-# count: the scripts write that placeholder when they reset a host for a new join.
-has_generated_config() {
-  local directory="$1"
-  local file="${directory}/generated.config.json"
-  [[ -e "${file}" ]] && ! has_match -axF '{}' -- "${file}"
+# Appends a line to a file, and flushes it to disk. Unlike write_file, this usually works on a full disk, because it
+# needs no new block. If a power cut has torn the file's last line, that line is ended first.
+append_line() {
+  local path="$1" line="$2"
+  local -a lines=($'\n')
+  if [[ -s "${path}" ]]; then mapfile lines <"${path}"; fi
+  if [[ "${lines[-1]}" != *$'\n' ]]; then line=$'\n'"${line}"; fi
+  tee -a -- "${path}" <<<"${line}" >/dev/null
+  flush_to_disk "${path}" "${path%/*}"
 }
 
 # == effects.sh
@@ -1764,16 +948,6 @@ report_if_malfunction() {
   has_valid_answer "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
 }
 
-# Runs a command as a yes/no check, and returns 0 for yes and 1 for no. The first argument is a regular expression for
-# the failures that mean no, such as "1 .*not found" (status, then output). Any other failure ends the script.
-is_successful() {
-  local no="$1" command=("${@:2}")
-  local output status=0
-  output=$("${command[@]}" 2>&1) || status=$?
-  report_if_malfunction "${no}" "${command[*]}" "${status}" "${output}" || abort
-  ((status == 0))
-}
-
 # Runs a command and prints its output. Tolerates the failures that match the regex `no`, such as "1 .*not found".
 get_output_allowing_failure() {
   local no="$1" command=("${@:2}")
@@ -1805,6 +979,9 @@ get_file_attributes() {
 }
 
 get_file_size() { get_file_attributes %s "$1"; }
+
+# Prints the Unix time at which a file was last modified.
+get_modification_time() { get_file_attributes %Ts "$1"; }
 
 # Flushes the contents of files, or the entries of directories, so that they survive a power cut.
 flush_to_disk() { with_timeout 600 sync --data -- "$@"; }
@@ -1888,70 +1065,7 @@ is_listed() {
   is_one_of "${wanted}" "${items[@]}"
 }
 
-# Calls a function for each item of a list, in parallel, and prints the outputs in the order of the list. The calls run
-# as the stages of one pipeline. Fails if any call fails.
-query_each_in_parallel() {
-  local list="$1" ask=("${@:2}")
-  local item others answer status=0
-  read -r item others <<<"${list//$'\n'/ }"
-  if [[ -z "${item}" ]]; then return 0; fi
-  query_each_in_parallel "${others}" "${ask[@]}" | {
-    answer=$("${ask[@]}" "${item}" </dev/null) || status=$?
-    if ((status == 0)) && [[ -n "${answer}" ]]; then printf '%s\n' "${answer}"; fi
-    cat && exit "${status}"
-  }
-}
-
 # == network.sh
-
-# Prints the IP addresses of a host name or address. Prints nothing if the name is unknown, or if no name server
-# answers. Before testing whether a host is up, use look_up_host instead, which exits if no name server answers.
-get_ip_addresses() {
-  local address="$1"
-  local entries not_found=2 timed_out=124
-  if ! is_host_name "${address}"; then
-    printf '%s\n' "${address}"
-  elif entries=$(run_with_short_dns_timeout getent ahosts "${address}"); then
-    awk '!seen[$1]++ { print $1 }' <<<"${entries}"
-  else
-    has_exit_status "${not_found}" || has_exit_status "${timed_out}"
-  fi
-}
-
-# Prints the IP addresses of a host. Exits if no name server answers, because the host would wrongly appear to be down.
-look_up_host() {
-  local address="$1"
-  local ip_addresses
-  ip_addresses=$(get_ip_addresses "${address}") || return
-  if [[ -z "${ip_addresses}" ]] && is_host_name "${address}" && ! is_name_unknown "${address}"; then
-    die_timed_out "could not look up ${address}, because no name server has answered" \
-      'correct /etc/resolv.conf, or list the hosts of the cluster in /etc/hosts, then run this script again'
-  fi
-  printf '%s' "${ip_addresses}"
-}
-
-# Runs a program that looks up a host name. The outage may have taken down a name server too, so the resolver is told to
-# try the next name server after 1 s instead of 5 s.
-run_with_short_dns_timeout() {
-  local seconds=$((${WAIT_FACTOR:-1} < 5 ? ${WAIT_FACTOR:-1} : 5))
-  RES_OPTIONS="attempts:5 timeout:${seconds}" with_timeout 30 "$@"
-}
-
-# Succeeds if an address is a DNS name rather than an IP address.
-is_host_name() {
-  local address="$1"
-  [[ ! "${address}" =~ ^[0-9.]*$|: ]]
-}
-
-# Succeeds if the resolver says that a host name does not exist. getent cannot tell an unknown name from a dead name
-# server. So this tries to connect with bash instead, whose error message gives the reason.
-is_name_unknown() {
-  local name="$1"
-  local error
-  # shellcheck disable=SC2016  # expanded by the inner bash
-  error=$(run_with_short_dns_timeout bash -c '</dev/tcp/"$0"/"$1"' "${name}" 0 2>&1) || true
-  [[ "${error}" =~ 'Name or service not known'|'No address associated' ]]
-}
 
 is_ip_address() {
   local address="$1"
@@ -1962,129 +1076,6 @@ is_ip_address() {
 is_same_ip_version() {
   local first="$1" second="$2"
   if [[ "${first}" == *:* ]]; then [[ "${second}" == *:* ]]; else [[ "${second}" != *:* ]]; fi
-}
-
-# Succeeds if a host name or IP address belongs to one of this machine's network interfaces.
-has_interface_with_address() {
-  local address="$1"
-  local ip_addresses ip_address route
-  ip_addresses=$(get_ip_addresses "${address}") || abort
-  for ip_address in ${ip_addresses}; do
-    route=$(get_route "${ip_address}") || abort
-    if [[ "${route}" == 'local '* ]]; then return 0; fi
-  done
-  return 1
-}
-
-# Prints the route to an IP address, or nothing if there is none. The kernel reports "no route" with several different
-# errors: for a missing route, for each type of blocking route (such as blackhole), and for disabled IPv6.
-get_route() {
-  local ip_address="$1"
-  local route status=0
-  local none='Network is unreachable|No route to host|Invalid argument|Permission denied|not supported|prefix is expected'
-  route=$(ip -o route get "${ip_address}" 2>&1) || status=$?
-  if ((status == 0)); then
-    printf '%s\n' "${route}"
-  elif ((status > 2)) || [[ ! "${route}" =~ ${none} ]]; then
-    report_program_failure "ip route get ${ip_address}" "${status}" "${route}"
-  fi
-}
-
-# Prints a URL with its host replaced by the given address. The scheme and port stay the same.
-get_url_with_address() {
-  local url="$1" address="$2"
-  if [[ "${address}" == *:* ]]; then address="[${address}]"; fi
-  printf '%s\n' "${url%%://*}://${address}:${url##*:}"
-}
-
-# Opens a TCP connection to a URL or HOST:PORT, and prints `open`, `refused` or `silent` (no answer). The timeout does
-# not include the name lookup.
-probe_port() {
-  local endpoint="${1#*://}" seconds="${2:-3}"
-  local ip_addresses ip_address state best='silent'
-  endpoint="${endpoint//[][]/}" # bash connects to ::1, not to [::1]
-  ip_addresses=$(look_up_host "${endpoint%:*}") || return
-  for ip_address in ${ip_addresses}; do
-    state=$(probe_ip_address "${ip_address}" "${endpoint##*:}" "${seconds}") || return
-    if [[ "${state}" != 'silent' ]]; then best="${state}"; fi
-    if [[ "${state}" == 'open' ]]; then break; fi
-  done
-  echo "${best}"
-}
-
-# Connects to a port, and prints `open`, `refused` or `silent` (no answer). If a fault on this machine prevents the
-# attempt, fails instead of printing `silent`. Otherwise a server that has quorum could appear to be down.
-probe_ip_address() {
-  local ip_address="$1" port="$2" seconds="$3"
-  local error status=0
-  # shellcheck disable=SC2016  # expanded by the inner bash
-  error=$(with_timeout "${seconds}" bash -c '</dev/tcp/"$0"/"$1"' "${ip_address}" "${port}" 2>&1) || status=$?
-  if ((status == 0)); then
-    echo open
-  elif ((status == 1)) && [[ "${error}" == *'Connection refused'* ]]; then
-    echo refused
-  elif ((status == 124)) || { ((status == 1)) && is_unreachable_error "${ip_address}" "${error##*: }"; }; then
-    echo silent
-  else
-    printf '%s\n' "${error}" >&2
-    return "${status}"
-  fi
-}
-
-# Succeeds if a connection error means that the address is unreachable. "Cannot assign requested address" counts only
-# for IPv6, where it usually means that IPv6 is disabled here. For IPv4, it means that this machine has no free ports.
-is_unreachable_error() {
-  local address="$1" error="${2,,}"
-  local network='unreachable|no route|is down|timed out|reset|protocol|not supported|invalid argument'
-  local firewall='permission denied|not permitted'
-  [[ "${error}" =~ ${network}|${firewall} ]] || [[ "${error}" == 'cannot assign '* && ! "${address}" =~ ^[0-9.]+$ ]]
-}
-
-# Succeeds if an endpoint accepts a connection. A failure never proves that a host is off.
-is_listening() {
-  local port
-  port=$(probe_port "$@") || abort
-  [[ "${port}" == 'open' ]]
-}
-
-# Prints the endpoints that accept a connection, trying them in parallel. The first argument is the timeout in seconds.
-get_listening_endpoints() { query_each_in_parallel "${*:2}" print_endpoint_if_listening "$1"; }
-
-print_endpoint_if_listening() {
-  local seconds="$1" endpoint="$2"
-  if is_listening "${endpoint}" "${seconds}"; then printf '%s\n' "${endpoint}"; fi
-}
-
-# Calls curl without a proxy or configuration file. The last argument is the URL. A host name is looked up first, so that
-# a slow name server does not use up the time for the request.
-http_request() {
-  local seconds="$1" first_option="$2" ca_file="${3:-}" url="${*: -1}"
-  local name port ip_addresses factor="${WAIT_FACTOR:-1}"
-  local -a resolved=()
-  # A new machine has no CA file yet. Return curl's status 77 (cannot read the CA file) here, because recent versions of
-  # curl would report a usage error instead.
-  if [[ "${first_option}" == '--cacert' && ! -e "${ca_file}" ]]; then return 77; fi
-  if [[ "${url}" =~ ^https?://([^/:]+):([0-9]+) ]]; then name="${BASH_REMATCH[1]}" port="${BASH_REMATCH[2]}"; fi
-  if is_host_name "${name:-}"; then
-    ip_addresses=$(look_up_host "${name}" | sed '/:/ s/.*/[&]/' | paste -sd ,) || return
-    if [[ -n "${ip_addresses}" ]]; then resolved=(--resolve "${name}:${port}:${ip_addresses}"); fi
-  fi
-  with_timeout "$((seconds + 3))" curl -q -s --globoff --noproxy '*' --connect-timeout "$((3 * factor))" \
-    --max-time "$((seconds * factor))" "${resolved[@]}" "${@:2}"
-}
-
-# Succeeds if the last curl command failed because of the server, the network or a certificate. That includes a local
-# certificate that curl cannot read, which is common on a new machine or after a power cut, and must not stop the
-# machine from joining the cluster. Fails for other local errors, such as a full disk: they say nothing about a server.
-is_http_or_network_error() {
-  local status="$?"
-  case "${status}" in
-    6 | 7 | 28 | 124) ;;                   # no such name, no connection, or a timeout
-    8 | 16 | 18 | 22 | 52 | 55 | 56 | 92) ;; # an HTTP error, or a broken response
-    35 | 51 | 60) ;;                       # a failed TLS handshake
-    43 | 58 | 77) ;;                       # a key, certificate or CA file that curl cannot load
-    *) return "${status}" ;;
-  esac
 }
 
 # == options.sh
@@ -2135,6 +1126,16 @@ set_option() {
     die 64 "invalid value for ${flag}: ${value}" "${fix}"
   fi
   OPTIONS["${flag}"]="${value}"
+}
+
+# Prints each flag in the arguments that is also on this script's command line, with its value. One word per line.
+list_given_options() {
+  local flag
+  for flag in "$@"; do
+    if [[ -z "${OPTIONS["${flag}"]:-}" ]]; then continue; fi
+    echo "${flag}"
+    if [[ -n "${OPTION_SYNTAX["${flag}"]:-}" ]]; then echo "${OPTIONS["${flag}"]}"; fi
+  done
 }
 
 # Succeeds if this script is a child script: a parent script runs it as a step, under the parent's lock.
@@ -2318,13 +1319,6 @@ read_process_status() {
 # Every wait has a time limit, which --wait-factor multiplies for a slow disk or network. Callers pass the normal number
 # of seconds, and the functions in this file multiply it by WAIT_FACTOR.
 
-# Prints the seconds since boot. Unlike the wall clock, they never jump.
-get_uptime() {
-  local seconds
-  read -r seconds _ </proc/uptime
-  printf '%s\n' "${seconds%.*}"
-}
-
 # Runs a program with a time limit in seconds, such as 1.3, and returns 124 if the limit is reached. No other function
 # calls `timeout`. The program gets its own process group, so it survives the SIGHUP of a dropped SSH session. It runs
 # in the background, because bash would delay the handling of Ctrl-C during a foreground command.
@@ -2348,59 +1342,16 @@ with_timeout() {
   return "${status}"
 }
 
-# Runs a query and prints its output. Retries once, so that a single timeout on a busy host does not end the script.
-retry_once() {
-  local output
-  output=$("$@" 2>/dev/null) || output=$("$@") || return
-  printf '%s\n' "${output}"
-}
-
-# Repeats a command until its output matches the regular expression `expected`. Returns 1 when the time limit is
-# reached. Leaves the last output in LAST_STATE, or "no answer" if the command failed or printed nothing.
-poll_until() {
-  local limit=$(($1 * ${WAIT_FACTOR:-1})) subject="$2" expected="$3"
-  local started elapsed next_report=5
-  local -A in_words=([false]='not yet' [no]='not yet' [silent]='no answer')
-  started=$(get_uptime) || abort
-  while true; do
-    if ! LAST_STATE=$("${@:4}"); then LAST_STATE=''; elif [[ "${LAST_STATE}" =~ ^(${expected})$ ]]; then return 0; fi
-    LAST_STATE="${LAST_STATE:-no answer}"
-    elapsed=$(($(get_uptime) - started)) || abort
-    if ((elapsed >= limit)); then return 1; fi
-    if ((elapsed >= next_report)); then
-      info "Waiting for ${subject} (${elapsed} of ${limit} s): ${in_words["${LAST_STATE}"]:-${LAST_STATE}}"
-      next_report=$((elapsed + 12))
-    fi
-    if ((elapsed < 3)); then sleep 0.2; elif ((elapsed < 30)); then sleep 1; else sleep 3; fi
-  done
-}
-
-# Repeats a command until it prints the expected state, and exits with an error on timeout. The argument `way_out` tells
-# the operator what to do if waiting longer does not help.
-wait_for() {
-  local limit="$1" subject="$2" way_out="$3"
-  poll_until "${limit}" "${subject}" "${@:4}" || die_suggesting_longer_wait "${limit}" "${subject}" "${way_out}"
-}
-
-# Exits with a timeout error that suggests --wait-factor. `way_out` says what to do if the longer wait times out too.
-die_suggesting_longer_wait() {
-  local limit=$(($1 * ${WAIT_FACTOR:-1})) subject="$2" way_out="$3"
-  die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" \
-    "run this script again with --wait-factor $((4 * ${WAIT_FACTOR:-1})), to wait longer. If it times out again, ${way_out}"
+# Waits up to the given number of seconds for a process to exit. The process need not be a child of this shell.
+wait_for_process() {
+  local seconds="$1" pid="$2"
+  with_timeout "${seconds}" tail --pid "${pid}" --sleep-interval 0.1 --follow /dev/null
 }
 
 # Exits with a timeout error whose likely cause is known. Suggests the given fix first, and a longer wait second.
 die_timed_out() {
   local problem="$1" fix="$2"
   die 75 "${problem}" "${fix}. To wait longer, add --wait-factor $((4 * ${WAIT_FACTOR:-1}))"
-}
-
-# Prints a deadline that is the given number of seconds from now. Deadlines are in seconds since boot.
-get_deadline() {
-  local seconds="$1"
-  local now
-  now=$(get_uptime) || return
-  echo "$((now + seconds * ${WAIT_FACTOR:-1}))"
 }
 
 # == tools.sh
@@ -2482,51 +1433,6 @@ require_commands() {
   done
 }
 
-# Exits unless etcd's tools are installed in version 3.6. The Control Plane cannot read data that etcd 3.7 has opened.
-require_etcd_tools() {
-  local name version
-  local fix='install etcd 3.6 from https://github.com/etcd-io/etcd/releases in /usr/local/bin'
-  for name in "$@"; do
-    if ! type -P "${name}" >/dev/null; then die 69 "${name} is not installed" "${fix}"; fi
-    version=$(print_version "${name}" 2>&1) \
-      || die 69 "could not read the version of ${name} (status $?): ${version}" \
-        "correct the cause and run this script again, or else ${fix}"
-    if [[ "${version,,}" != "${name} version: 3.6."* ]]; then
-      die 69 "${name} 3.6 is required, found: ${version%%$'\n'*}" "${fix}"
-    fi
-  done
-}
-
-# Exits if a tool is older than the given version. The other arguments are a command that prints the tool's version. If
-# that command prints no version, the check passes.
-require_minimum_version() {
-  local minimum="$1" name="$2"
-  local version
-  version=$(get_tool_version "${@:2}")
-  if [[ -n "${version}" ]] && ! is_successful '^1 .*disorder' sort -V -c <<<"${minimum}"$'\n'"${version}"; then
-    die 69 "${name} ${minimum} or later is required, found: ${version}" "install it in one of these directories: ${PATH}"
-  fi
-}
-
-# Runs a command such as `jq --version`, and prints the version number in its output, or nothing.
-get_tool_version() {
-  local text
-  text=$("$@" 2>/dev/null) || text=''
-  if [[ "${text}" =~ [0-9]+(\.[0-9]+)+ ]]; then echo "${BASH_REMATCH[0]}"; fi
-}
-
-# Exits if jq, openssl or find is unsuitable. GNU's and uutils' find work, but BusyBox's and toybox's lack options.
-require_base_tools() {
-  require_minimum_version 1.6 jq --version
-  require_minimum_version 1.1 openssl version
-  if ! has_support_for_options find / -maxdepth 0 -printf ''; then
-    die 69 'the find command lacks options that this script needs' 'install coreutils (GNU or uutils) and findutils'
-  fi
-}
-
-# Tests whether a program supports the given options, by running it with them. Fails if it reports a usage error.
-has_support_for_options() { is_successful '^[12] .*(unrecognized|unknown|invalid option|bad arg|usage)' "$@"; }
-
 # Exits if a standard program, such as flock or gzip, is BusyBox's version, which lacks options that the scripts use.
 # This check runs first, because BusyBox's errors would otherwise look like a lock conflict or a damaged file.
 require_no_busybox() {
@@ -2561,7 +1467,7 @@ main() {
   record_new_addresses
   apply
   if is_step_of_another_script; then return 0; fi
-  if [[ -d "${RUN_DIR}" ]]; then run touch -- "${RUN_DIR}/${JOB}.${TARGET:-${HOST}}.done"; fi
+  if [[ -d "${RUN_DIR}" ]]; then record_step_once "${JOB}${TARGET:+-${TARGET}}"; fi
   advise "Done. Next: ${NEXT}"
 }
 
@@ -2582,10 +1488,7 @@ step() {
     for line in "${plan[@]}"; do print_dry_run_detail "    ${line}"; done
     if ((${#plan[@]} == 0)); then show_planned_changes "$*"; fi
   else
-    # A title may end in a sentence such as "If a promotion is unfinished, ...". Under recover.sh, hide that sentence.
-    # Its action may not be needed, and the step prints its own message if it is.
-    if is_run_by_recover_sh; then line="${title%%If *}"; else line="${title}"; fi
-    if [[ -n "${line}" ]]; then print_line "${line%. }"; fi
+    print_line "${title}"
     for line in "${plan[@]}"; do info "  ${line}"; done
     CURRENT_STEP="${title}"
     "$@"

@@ -6,13 +6,14 @@
 # It runs in strict mode (set -Eeuo pipefail, at the end of this file).
 #
 # If a database node is held, this script's last step starts databases/promote.sh.
-# If the Swarm loses its leader later, running this script again forces a new Swarm cluster. That restarts every
+# If the Swarm loses its leader later, recover.sh runs this script again with --force-new-cluster. That restarts every
 # container on this host.
 # Cannot be undone: any promotion, and starting the restored cluster: it accepts writes, which a rollback would lose.
 #
 # Options:
 #   --apply   make the changes
 #   --also HOST,HOST   other hosts that are permanently lost
+#   --force-new-cluster   the Swarm has lost its leader since the restore: make this host its only manager again
 #   --changes   only list the changes that this script can make
 #   --address ADDRESS   this machine's IP address, if it is not the one in the inventory
 #   --moved HOST=ADDRESS,...   the new IP addresses of other hosts
@@ -49,11 +50,6 @@
 #   report_unknown_databases:  [if a network partition has not been ruled out]
 #       etcdctl put plan-recovery/repairs/<instance> ...  @warn_of_unknown_instances:14
 #   ONLY ON RARER PATHS
-#   force_new_swarm_cluster_again:  [rarely, if the Swarm has lost its leader again]
-#       ip rule add pref 1 ipproto udp sport 7946 blackhole  (drops Docker's outgoing gossip during --force-new-cluster)  [if the Swarm has other nodes that may have survived]  @mute_gossip:7
-#       ss --kill --tcp state established ...  (connections to the Swarm's manager port)  @close_manager_connections:8
-#     ! docker swarm init --force-new-cluster ...  (keeps its addresses, and restarts every container on host-1)  @force_new_swarm_cluster:12
-#       ip rule del pref 1 ipproto udp sport 7946 blackhole  [if the Swarm has other nodes that may have survived]  @unmute_gossip:4
 #   verify_overlay_networking:
 #       ip rule del pref 1 ipproto udp sport 7946 blackhole  [rarely, if a script was killed while it forced a new Swarm cluster]  @unmute_gossip:4
 #   publish_recovery:
@@ -77,12 +73,9 @@ readonly JOB='start'
 readonly PART='Restoring quorum'
 readonly NEXT='continue with bash recover.sh'
 readonly HOST='host-1'
-declare ADDRESS='192.168.104.1'
-readonly MACHINE_ID=''
 readonly DATA_DIR='/data/pgedge/control-plane'
 readonly SERVICE='control-plane_host-1'
 declare API_URL='http://192.168.104.1:3000'
-readonly -a OTHER_SERVERS=('host-2' 'host-3')
 declare PLAN='acme-host-1-06c4b23ddce6'
 readonly RECOVERY_HOST='host-1'
 declare RECOVERY_API='http://192.168.104.1:3000'
@@ -91,9 +84,7 @@ readonly -a RETURNING_SERVERS=('host-2' 'host-3')
 readonly PREPARE_SCRIPT='host-1/1-prepare.sh'
 readonly CLUSTER='acme'
 readonly PLAN_FAMILY='4e87e8d7'
-readonly OTHER_BUNDLE_ADVICE='with its bundle (to compile one, declare it "alive" and set recovery.host to it)'
 readonly STACK='control-plane'
-readonly DEADLINE_STOP='60'
 readonly DEADLINE_SWARM='120'
 readonly DEADLINE_ETCD='60'
 readonly DEADLINE_API='180'
@@ -104,26 +95,15 @@ readonly -a BUNDLED_TOOLS=()
 readonly -a HOSTS=('host-1' 'host-2' 'host-3')
 readonly -a SERVERS=('host-1' 'host-2' 'host-3')
 readonly -a CLIENTS=()
-readonly -a SERVER_ADDRESSES=('192.168.104.1' '192.168.104.2' '192.168.104.3')
 declare -A ADDRESSES_OF=(
   ['host-1']='192.168.104.1'
   ['host-2']='192.168.104.2'
   ['host-3']='192.168.104.3'
 )
-declare -A API_URL_OF=(
-  ['host-1']='http://192.168.104.1:3000'
-  ['host-2']='http://192.168.104.2:3000'
-  ['host-3']='http://192.168.104.3:3000'
-)
 declare -A CLIENT_URL_OF=(
   ['host-1']='https://192.168.104.1:2379'
   ['host-2']='https://192.168.104.2:2379'
   ['host-3']='https://192.168.104.3:2379'
-)
-declare -A PEER_URL_OF=(
-  ['host-1']='https://192.168.104.1:2380'
-  ['host-2']='https://192.168.104.2:2380'
-  ['host-3']='https://192.168.104.3:2380'
 )
 readonly -A SERVICE_OF=(
   ['host-1']='control-plane_host-1'
@@ -138,6 +118,7 @@ readonly -A DATA_DIR_OF=(
 readonly -A OPTION_SYNTAX=(
   ['--apply']=''
   ['--also']='HOST,HOST'
+  ['--force-new-cluster']=''
   ['--changes']=''
   ['--address']='ADDRESS'
   ['--moved']='HOST=ADDRESS,...'
@@ -153,10 +134,6 @@ readonly -a CHANGES=(
   'publish_recovery|||  etcdctl put plan-recovery %{RECOVERY_ID}  (our own key, in the Control Plane'\''s etcd)'
   'restart_stale_clients||  [if the cluster has client hosts]|  docker service update --force <service>  (restarts each client host that kept running)'
   'report_unknown_databases||  [if a network partition has not been ruled out]|  etcdctl put plan-recovery/repairs/<instance> ...'
-  'force_new_swarm_cluster_again||  [rarely, if the Swarm has lost its leader again]|  ip rule add pref 1 ipproto udp sport 7946 blackhole  (drops Docker'\''s outgoing gossip during --force-new-cluster)  [if the Swarm has other nodes that may have survived]'
-  'force_new_swarm_cluster_again||  [rarely, if the Swarm has lost its leader again]|  ss --kill --tcp state established ...  (connections to the Swarm'\''s manager port)'
-  'force_new_swarm_cluster_again||  [rarely, if the Swarm has lost its leader again]|! docker swarm init --force-new-cluster ...  (keeps its addresses, and restarts every container on host-1)'
-  'force_new_swarm_cluster_again||  [rarely, if the Swarm has lost its leader again]|  ip rule del pref 1 ipproto udp sport 7946 blackhole  [if the Swarm has other nodes that may have survived]'
   'verify_overlay_networking|||  ip rule del pref 1 ipproto udp sport 7946 blackhole  [rarely, if a script was killed while it forced a new Swarm cluster]'
   'publish_recovery|||  etcdctl put plan-recovery/from-backup %{RECOVERY_ID}  [rarely, if a backup is restored]'
 )
@@ -166,32 +143,18 @@ declare IRREVERSIBLE='any promotion, and starting the restored cluster: it accep
 
 preflight() {
   require_finished_phase_1
-  declare -gA RESTORE=()
-  SWARM_ACTION='keep'
-  if has_started_restored_cluster && needs_force_new_cluster; then SWARM_ACTION='force'; else exit_if_done; fi
-  require_host_and_etcd_credentials
-  export ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}"
-  # Check that the restore plan is still valid, but only before the Control Plane first starts. After that start, the
-  # restored cluster may have accepted writes, so this phase must be able to finish even after a reboot or a long pause.
-  if ! has_started_restored_cluster; then
-    require_restore_plan_still_valid
-    require_swarm_quorum
-    require_previous_phase_done rewrite "${HOST}/3-rewrite.sh"
-  elif [[ "${SWARM_ACTION}" == 'force' ]]; then
-    load_docker_info
-    load_swarm_settings
-    require_safe_to_force_new_cluster
+  if is_swarm_to_be_forced; then
+    require_guards_to_pass force-new-cluster
   else
-    require_swarm_leader
+    exit_if_done
+    require_guards_to_pass start
   fi
-  # Check that no other server is running a cluster. Skip the check once this phase has allowed the other servers to
-  # join, because a running server may then belong to the restored cluster.
-  if ! is_service_start_allowed; then require_no_other_cluster; fi
+  require_readable_etcd_credentials "${DATA_DIR}"
+  export ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}"
 }
 
 apply() {
-  # Rarely: the Swarm has lost its leader again
-  if [[ "${SWARM_ACTION}" == 'force' ]]; then step "4.1 Force a new Swarm cluster with ${HOST} as its only manager" force_new_swarm_cluster_again; fi
+  if is_swarm_to_be_forced; then run_rare_step new-swarm force-new-cluster; fi
   step "4.1, 4.2 Start ${SERVICE}, and wait for the API at ${API_URL}" start_restored_service
   if ! is_service_start_allowed; then
     step "4.3, 4.4 Verify that etcd is healthy, with ${HOST} as its only voting member" verify_restored_etcd
@@ -211,12 +174,12 @@ apply() {
     # When: a network partition has not been ruled out
     step "4.4 Look for databases that were created while ${HOST} was cut off" report_unknown_databases
   fi
-  step '4.4 If a database node is held, start databases/promote.sh' run_promote_script_if_needed
+  step '4.4 Hand any held database node over to databases/promote.sh' run_promote_script_if_needed
 }
 
 describe_effects() {
   local holds has_leader records
-  if [[ "${SWARM_ACTION}" == 'keep' ]]; then
+  if ! is_swarm_to_be_forced; then
     announce_planned_effect Swarm kept 'has a leader, so no database container restarts'
   else
     announce_planned_effect Swarm forced "needs --force-new-cluster, which restarts every container on ${HOST}"
@@ -236,18 +199,7 @@ describe_effects() {
   announce_held_nodes "${holds}"
 }
 
-# Runs --force-new-cluster on the Swarm again, and waits until the Control Plane's old container has stopped. Docker
-# stops that container in the background. Without the wait, the old container's API could answer in place of the new
-# one.
-force_new_swarm_cluster_again() {
-  local container docker_root options
-  container=$(get_control_plane_containers)
-  docker_root=$(get_docker_info .DockerRootDir)
-  options=$(list_force_new_cluster_options "${docker_root}")
-  force_new_swarm_cluster "${docker_root}" "${options}"
-  wait_for "${DEADLINE_SWARM}" "Docker to stop the old container of ${SERVICE}" 'run systemctl restart docker here' \
-    gone probe_container "${container}"
-}
+is_swarm_to_be_forced() { [[ -n "${OPTIONS['--force-new-cluster']:-}" ]]; }
 
 verify_overlay_networking() {
   # Rarely: a script was killed while it forced a new Swarm cluster
@@ -255,16 +207,8 @@ verify_overlay_networking() {
   require_overlay_networking
 }
 
-# Prints whether a container of this host's Control Plane is `running` or `gone`.
-probe_container() {
-  local container="$1"
-  local running
-  running=$(get_control_plane_containers) || return
-  if is_listed "${container}" "${running}"; then echo running; else echo gone; fi
-}
-
 start_restored_service() {
-  if ! has_marker_file started; then create_marker_file started; fi
+  record_step_once started
   start_service
   wait_for_service "${SERVICE}" "${DEADLINE_API}" "the API of ${HOST}" 'serving|uninitialized' probe_api "${API_URL}"
   if [[ "${LAST_STATE}" == 'uninitialized' ]]; then
@@ -402,6 +346,12 @@ are_new_addresses() {
 
 has_any_address_changed() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
 
+# Succeeds if a host's IP address differs from the inventory's.
+has_moved() {
+  local host="$1"
+  [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
+}
+
 # Replaces the former address of each moved host with its new address, in the lines that match a pattern. Reads standard
 # input, and prints all lines.
 replace_former_addresses() {
@@ -417,35 +367,47 @@ replace_former_addresses() {
 
 # ==== 5. State ========================================================================================================
 # What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
-# own directory, $RUN_DIR. Phase 1 stores the restore plan there, and each job leaves a file when it has finished.
+# own directory, $RUN_DIR. The restore plan there says what to do, and the record of steps says what has been done.
 #
-# Sets: APPLIED_PLAN, APPLIED_UPTIME, LOST_HOST_ACTION_OF, ORIGINAL_DIGEST, PLAN, RECOVERY_ID, RESTORE, RUN_DIR
-# State in $RUN_DIR: before, fates, id, prepare, restore-plan.json, source
+# Sets: LOST_HOST_ACTION_OF, PLAN, RECORDED, RECOVERY_ID, RUN_DIR
+# State in $RUN_DIR: before, current, fates, id, restore-plan.json, source, steps, undone
 # State in plan-recovery/, on disk or in etcd: incident, joined
 
-# == run-directory.sh
-# Each recovery has a directory on each host, RUN_DIR. These functions choose it, and record progress in it.
+# == steps.sh
+# The record of finished steps: the file `steps` in a recovery's directory. It lets an interrupted script continue.
+# Each line is `STEP TIME [RESULT]`, or `STEP forgotten` if the step has to run again. A later line replaces an earlier
+# one. A script that finishes is recorded under the name of its job, such as `restore`.
 
-create_marker_file() {
-  local name="$1"
-  run touch -- "${RUN_DIR}/${name}"
-  run flush_to_disk "${RUN_DIR}"
+# Adds a step to the record, with an optional result.
+record_step() {
+  local name="$1" result="${2:-}"
+  local now
+  now=$(date +%s)
+  run append_line "${RUN_DIR}/steps" "${name} ${now}${result:+ ${result}}"
 }
 
-has_finished_phase_4() { has_finished_job "${RUN_DIR}" start; }
+# Adds a step to the record, unless it is there already.
+record_step_once() {
+  local name="$1"
+  if ! has_recorded_step "${name}"; then record_step "${name}"; fi
+}
 
-# Creates the directory that the start guard requires, so that this host's Control Plane can start.
-allow_service_start() {
-  run mkdir -p -- "plan-recovery/joined/${RECOVERY_ID}"
-  run flush_to_disk plan-recovery/joined
+# Prints when a step was recorded, in seconds since 1970. Prints 0 if the record does not have the step.
+get_step_time() {
+  local name="$1"
+  local entry
+  local -A RECORDED
+  load_step_record || return
+  entry="${RECORDED["${name}"]:-0}"
+  echo "${entry%% *}"
 }
 
 # ==== 4. Service ======================================================================================================
 # This machine's identity and credentials, and how its Control Plane is stopped and started. Each orchestrator has its
 # own version of these functions, and a script has only one, so later modules need not tell them apart.
 #
-# Sets: DOCKER_INFO, ETCDCTL_CACERT, ETCDCTL_CERT, ETCDCTL_KEY, ETCDCTL_USER
-# State in plan-recovery/, on disk or in etcd: joined, machine-id
+# Sets: ETCDCTL_CACERT, ETCDCTL_CERT, ETCDCTL_KEY, ETCDCTL_USER
+# State in plan-recovery/, on disk or in etcd: joined
 
 # == swarm/service.sh
 
@@ -536,6 +498,106 @@ get_hosts_with_swarm_service() {
   done
 }
 
+# == swarm/docker.sh
+
+# Runs a Docker command, and retries it on failure, because a Swarm is unreliable for a minute after it loses managers.
+# A command is not repeated if it has taken effect despite its error. A permanent error, such as "not found", ends the
+# script. Such errors are recognized by their text, because Docker has no separate exit status for them.
+docker_retry() {
+  local error_file="${SCRATCH}/docker-error.${BASHPID}" limit="${DEADLINE_SWARM}"
+  local output error deadline now spec_before LAST_STATE reported=''
+  # Allow more time for --constraint-add, which pins a service to a manager that has just joined. The join of a manager
+  # in another region can block changes to the Swarm for minutes.
+  if is_one_of --constraint-add "$@"; then limit="${DEADLINE_JOIN}"; fi
+  spec_before=$(get_spec_before_update "$@") || return
+  deadline=$(get_deadline "${limit}") || return
+  until { output=$(docker_once "$@"); } 2>"${error_file}"; do
+    error=$(tail -n 1 -- "${error_file}") || return
+    now=$(get_uptime) || return
+    if grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
+      die 75 "docker $* failed: ${error}" 'check docker info, then run this script again'
+    elif ((now >= deadline)); then
+      die_timed_out "docker $* failed: ${error:-no answer}" \
+        'check docker info, then run this script again; if Docker hangs: systemctl restart docker'
+    fi
+    if [[ -z "${reported}" ]]; then
+      info "Retrying docker ${*:1:2} for up to $((limit * ${WAIT_FACTOR:-1})) s: ${error:-no answer}"
+    fi
+    reported='yes'
+    # "Out of sequence" only means that the Swarm has changed the same object at that moment, which soon passes.
+    if [[ "${error}" == *'update out of sequence'* ]]; then sleep 0.2; else sleep 3; fi
+    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" 'run systemctl restart docker here' \
+      'done|repeatable' probe_docker_command_effect "${spec_before}" "$@"
+    if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
+  done
+  if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
+}
+
+# Runs a Docker command without retries, for probes. The timeout allows for Docker's 20 s wait for a Swarm leader.
+docker_once() { with_timeout 30 'docker' "$@"; }
+
+get_service_names() { docker_retry service ls --format '{{.Name}}'; }
+
+# Prints a value of a service's spec, given as a jq filter, or nothing.
+get_service_spec() {
+  local service="$1" filter="$2"
+  docker_retry service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
+}
+
+# == swarm/repetition.sh
+# Decides whether to retry a Docker command after a timeout, when the command may have taken effect anyway. Most
+# commands are safe to repeat. The exceptions are:
+# - service update --force, which would restart the service again
+# - service update --constraint-add, which would add a duplicate
+# - service update --mount-add, after which a lost server's service would never start when the server returns
+# - swarm leave, node update --label-rm, service create and service rm, which fail the second time
+
+# Prints a service's current spec if the arguments are a "docker service update" that must not run twice. Otherwise
+# prints nothing. If the update times out, the caller compares the specs to learn whether it has taken effect.
+get_spec_before_update() {
+  local unrepeatable='^service update (.* )?--(force|constraint-add|mount-add) '
+  if [[ "$*" =~ ${unrepeatable} ]]; then
+    docker_retry service inspect "${*: -1}" | jq -c '.[0].Spec'
+  fi
+}
+
+# Checks a Docker command that has reported a failure. Prints `done` if it has taken effect anyway, or `repeatable` if
+# it may be run again.
+probe_docker_command_effect() {
+  local spec_before="$1" command="${*:2}" target="${*: -1}"
+  local is_done='false' name
+  if [[ -n "${spec_before}" ]]; then
+    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old') || return
+  elif [[ "${command}" == 'swarm leave '* ]]; then
+    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"') || return
+  elif [[ "${command}" =~ ^node\ update\ --label-rm\ ([^ ]+) ]]; then
+    name="${BASH_REMATCH[1]}"
+    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null') || return
+  elif [[ "${command}" =~ ^service\ create\ .*--name\ ([^ ]+) ]]; then
+    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false) || return
+  elif [[ "${command}" == 'service rm '* ]]; then
+    is_done=$(probe_service_existence "${target}" false true) || return
+  fi
+  case "${is_done}" in
+    true) echo 'done' ;;
+    false) echo repeatable ;;
+    *) return 1 ;;
+  esac
+} 2>/dev/null
+
+# Checks whether a Swarm service exists, and prints the word `if_present` or `if_absent`. Fails if Docker cannot tell.
+probe_service_existence() {
+  local service="$1" if_present="$2" if_absent="$3"
+  local error
+  if error=$(docker_once service inspect "${service}" 2>&1 >/dev/null); then
+    echo "${if_present}"
+  elif [[ "${error,,}" == *'no such service'* ]]; then
+    echo "${if_absent}"
+  else
+    return 1
+  fi
+}
+
 # == waiting.sh
 # Waits for something that depends on this host's Control Plane.
 
@@ -552,9 +614,15 @@ wait_for_service() {
 # Clients for etcd and the Control Plane's API, and a temporary etcd for reading and editing etcd data while the Control Plane is stopped or has no quorum.
 # Credentials reach a client through its environment or a file, never as an argument.
 #
-# Sets: HAS_LEADER_OF, HOST_RECORDS, HOST_STATES, REGISTERED_HOSTS, REVISION_OF, STATE_OF, VOTERS_OF
+# Sets: HOST_RECORDS, HOST_STATES, REGISTERED_HOSTS
 
 # == api.sh
+
+# Calls the Control Plane API. Takes a timeout in seconds, followed by curl's arguments.
+api_request() {
+  local seconds="$1"
+  http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
+}
 
 # Sends a GET request to the recovery host's API, and prints the response body. Fails on an HTTP error.
 api_get() {
@@ -579,6 +647,20 @@ api_query() {
     return 22
   fi
   printf '%s\n' "${result}"
+}
+
+# Prints the state of the API at a URL: serving, uninitialized (it belongs to no cluster yet), or silent (any other
+# answer, or none). /v1/version is not used for this, because it answers even without data or quorum.
+probe_api() {
+  local url="$1" seconds="${2:-5}"
+  local http_status
+  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || is_http_or_network_error \
+    || return
+  case "${http_status}" in
+    200) echo serving ;;
+    409) echo uninitialized ;;
+    *) echo silent ;;
+  esac
 }
 
 # Reads the list of hosts from the API, or fails. Sets HOST_RECORDS (the list as JSON), REGISTERED_HOSTS (the host IDs)
@@ -611,6 +693,26 @@ is_registered() {
 
 # Reads one health status per line, and prints the first unhealthy status. If there is none, prints `healthy`.
 print_first_unhealthy_status() { awk '$0 != "healthy" && first == "" { first = $0 } END { print first == "" ? "healthy" : first }'; }
+
+# ==== 5. State ========================================================================================================
+
+# == run-directory.sh
+# Each recovery has a directory on each host, RUN_DIR. These functions choose it and create it.
+
+has_finished_phase_4() { has_recorded_step start; }
+
+# Succeeds if the start guard lets this host's Control Plane start. The guard requires the directory joined/RECOVERY_ID,
+# which a server with old etcd data lacks. That directory is outside RUN_DIR, so that deleting RUN_DIR to free space
+# does not block the Control Plane.
+is_service_start_allowed() { [[ -d "plan-recovery/joined/${RECOVERY_ID}" ]]; }
+
+# Creates the directory that the start guard requires, so that this host's Control Plane can start.
+allow_service_start() {
+  run mkdir -p -- "plan-recovery/joined/${RECOVERY_ID}"
+  run flush_to_disk plan-recovery/joined
+}
+
+# ==== 3. Cluster ======================================================================================================
 
 # == etcd-client.sh
 
@@ -698,6 +800,15 @@ get_etcd_key_prefix() {
   printf '%s\n' "${key%"${suffix}"}"
 }
 
+# == members.sh
+
+# Calls one of etcd's HTTP endpoints. These work without quorum, because they need only a client certificate. etcdctl
+# fails without quorum, because it must log in, and a login needs quorum.
+etcd_http_request() {
+  local seconds="$1"
+  http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
+}
+
 # ==== 5. State ========================================================================================================
 
 # == swarm/start-guards.sh
@@ -715,10 +826,6 @@ block_start_of_old_servers() {
 }
 
 # ==== 4. Service ======================================================================================================
-
-# == swarm/docker.sh
-
-get_service_names() { docker_retry service ls --format '{{.Name}}'; }
 
 # == swarm/settings-before-guard.jq
 
@@ -748,9 +855,9 @@ jq_settings_before_guard() {
 # Gives the Swarm a leader again or creates a new one, and brings the other hosts back into it. A rollback restores
 # etcd's data, but does not undo these changes to the Swarm.
 #
-# Sets: EXIT_HOOKS, HAS_MUTED_GOSSIP, SWARM_SETTINGS
-# State in $RUN_DIR: pins, started
-# State in plan-recovery/, on disk or in etcd: new-swarm, snapshots
+# Sets: HAS_MUTED_GOSSIP
+# State in $RUN_DIR: pins
+# State in plan-recovery/, on disk or in etcd: new-swarm
 
 # == force-new-cluster.sh
 
@@ -783,7 +890,7 @@ probe_overlay_networking() {
 # Reads what the API, etcd and Postgres say about each database, and stops and starts its instances. A restored etcd
 # may be out of date, so evidence about the data itself comes from Postgres.
 #
-# State in $RUN_DIR: failed-before
+# State in $RUN_DIR: failed-before, source
 # State in plan-recovery/, on disk or in etcd: incident, repairs
 
 # == api.sh
@@ -823,7 +930,7 @@ get_service_node_constraints() {
 # Saves each service's node.id constraint, so that the operator can later be told which constraints have changed.
 save_service_node_constraints() {
   local pins=''
-  if has_marker_file pins; then return; fi
+  if has_recovery_file pins; then return; fi
   # In a new Swarm, every node ID has changed. Save an empty list, so that every constraint is reported as changed.
   if [[ ! -e plan-recovery/new-swarm ]]; then pins=$(get_service_node_constraints); fi
   run write_file "${RUN_DIR}/pins" <<<"${pins}"
@@ -846,7 +953,7 @@ get_restore_plan_field() {
 is_restored_data_current() {
   local rule
   rule=$(get_restore_plan_field .promotion.rule) || abort
-  [[ "${rule}" == 'keep-primaries' ]] || { [[ -z "${rule}" ]] && has_marker_file current; }
+  [[ "${rule}" == 'keep-primaries' ]] || { [[ -z "${rule}" ]] && has_recovery_file current; }
 }
 
 # Succeeds if this recovery restores a backup, rather than this host's own etcd data.
@@ -861,12 +968,12 @@ is_restored_from_backup() { [[ "$(<"${RUN_DIR}/source")" != "${DATA_DIR}/etcd" ]
 
 # Succeeds if the restored etcd data may lack changes that the old cluster made. Works only on the recovery host.
 may_have_missed_changes() {
-  has_marker_file from-backup || { has_marker_file source && ! is_restored_data_current; }
+  has_recorded_step from-backup || { has_recovery_file source && ! is_restored_data_current; }
 }
 
 # Prints a phrase for warnings, such as "after the backup": the period whose changes the restored etcd data lacks.
 describe_time_of_missed_changes() {
-  if has_marker_file from-backup; then echo 'after the backup'; else echo "while ${RECOVERY_HOST} was cut off"; fi
+  if has_recorded_step from-backup; then echo 'after the backup'; else echo "while ${RECOVERY_HOST} was cut off"; fi
 }
 
 # Prints the databases that are deployed but unknown to the Control Plane.
@@ -973,7 +1080,7 @@ load_lost_host_decisions() {
   local entry entries=''
   declare -gA LOST_HOST_ACTION_OF=()
   if is_restoring_etcd; then
-    if has_marker_file fates; then entries=$(<"${RUN_DIR}/fates"); fi
+    if has_recovery_file fates; then entries=$(<"${RUN_DIR}/fates"); fi
   elif [[ "${record}" == open* ]]; then
     entries="${record#open}"
   fi
@@ -1014,8 +1121,8 @@ get_running_task() {
 # later, such a host receives no more work until it restarts.
 restart_stale_clients() {
   local restored deployed host task created_at created
-  if ! has_marker_file started; then return; fi
-  restored=$(date -r "${RUN_DIR}/started" +%s)
+  if ! has_recorded_step started; then return; fi
+  restored=$(get_step_time started)
   deployed=$(get_hosts_with_swarm_service "$@")
   for host in ${deployed}; do
     task=$(get_running_task "${SERVICE_OF["${host}"]}")
@@ -1161,7 +1268,7 @@ require_finished_phase_1() {
     die 78 'phase 1 was run from another bundle' "continue with the bundle that ran phase 1, or run ${PREPARE_SCRIPT} first"
   elif is_recovery_abandoned; then
     die 78 'the recovery that phase 1 began was rolled back or superseded' "run ${PREPARE_SCRIPT} first"
-  elif ! has_marker_file id || { ! has_finished_job "${RUN_DIR}" prepare && ! has_started_restored_cluster; }; then
+  elif ! has_recovery_file id || { ! has_recorded_step prepare && ! has_started_restored_cluster; }; then
     die 78 'phase 1 has not finished on this machine' "run ${PREPARE_SCRIPT} first"
   fi
   RECOVERY_ID=$(<"${RUN_DIR}/id")
@@ -1169,31 +1276,10 @@ require_finished_phase_1() {
   require_matching_recovery_number
 }
 
-# Sets APPLIED_PLAN, APPLIED_UPTIME and ORIGINAL_DIGEST from what phase 1 saved. They are empty if it has not finished.
-# shellcheck disable=SC2034  # no script reads all of these
-load_phase_1_checkpoint() {
-  APPLIED_PLAN='' APPLIED_UPTIME='' ORIGINAL_DIGEST=''
-  if [[ ! -s "${RUN_DIR}/prepare.${HOST}.done" ]]; then return 0; fi
-  read -r APPLIED_PLAN APPLIED_UPTIME ORIGINAL_DIGEST <"${RUN_DIR}/prepare.${HOST}.done"
-}
-
-# Exits unless the previous script has finished, and the restored data is still in place.
-require_previous_phase_done() {
-  local job="$1" script="$2"
-  if ! has_finished_job "${RUN_DIR}" "${job}"; then die 78 "${script} has not finished" "run ${script} first"; fi
-  if ! is_original_etcd_moved_aside; then
-    die 78 'the original etcd/ has been moved back since phase 2' "run ${PREPARE_SCRIPT} again"
-  elif [[ ! -d etcd/member/wal ]]; then
-    die 78 'the restored etcd/ is missing or incomplete' \
-      "roll back with rollback.sh, then run ${PREPARE_SCRIPT} again"
-  fi
-}
-
 # == run-directory.sh
 
-# Succeeds if the named marker file exists in RUN_DIR. Each marker file records one fact. To learn how far a recovery
-# has come, use get_recovery_state instead.
-has_marker_file() {
+# Succeeds if the named file exists in RUN_DIR. To learn how far a recovery has come, use get_recovery_state instead.
+has_recovery_file() {
   local name="$1"
   [[ -e "${RUN_DIR}/${name}" ]]
 }
@@ -1207,7 +1293,7 @@ exit_already_done() {
 
 # Exits successfully if this script has already finished for its target host, in the current recovery.
 exit_if_done() {
-  if has_finished_job_for "${TARGET:-${HOST}}" "${RUN_DIR}" "${JOB}"; then exit_already_done; fi
+  if has_recorded_step "${JOB}${TARGET:+-${TARGET}}"; then exit_already_done; fi
 }
 
 # Succeeds if this bundle may continue the recovery with the given ID. The recovery must have begun on RECOVERY_HOST,
@@ -1250,11 +1336,6 @@ select_current_recovery_dir() {
   if [[ "${RUN_DIR}" != "plan-recovery/${PLAN}"-* ]]; then select_latest_recovery_dir; fi
 }
 
-# Succeeds if the start guard lets this host's Control Plane start. The guard requires the directory joined/RECOVERY_ID,
-# which a server with old etcd data lacks. That directory is outside RUN_DIR, so that deleting RUN_DIR to free space
-# does not block the Control Plane.
-is_service_start_allowed() { [[ -d "plan-recovery/joined/${RECOVERY_ID}" ]]; }
-
 # Exits if --incident names a different recovery than the one in RUN_DIR.
 require_matching_recovery_number() {
   local number="${RUN_DIR##*-}"
@@ -1264,29 +1345,9 @@ require_matching_recovery_number() {
 }
 
 # == progress.sh
-# Works out how far a recovery has come on this host, from the marker files in the recovery's directory.
-# A stage leaves several marker files, and any one of them is enough. Deleting one by accident therefore does not make a
-# script repeat the stage. The file names that earlier releases used count too.
-
-# Succeeds if a recovery's directory shows that any of the given jobs (scripts, like `verify`) finished for this host.
-has_finished_job() {
-  local directory="$1" job
-  for job in "${@:2}"; do
-    if has_finished_job_for "${HOST}" "${directory}" "${job}"; then return 0; fi
-  done
-  return 1
-}
-
-# Succeeds if a job (a kind of script) has finished for the given host, and so has left the file JOB.HOST.done. Earlier
-# releases named that file after the script, as in 05-remove-host-2-on-host-1.sh.done.
-has_finished_job_for() {
-  local host="$1" directory="$2" job="$3"
-  local script="${job#client-}"
-  if [[ "${job}" == 'clients' ]]; then script='start-clients'; fi
-  if [[ "${host}" != "${HOST}" ]]; then script+="-${host}"; fi
-  has_any_file "${directory}/${job}.${host}.done" \
-    "${directory}"/{,[0-9][0-9]{,[0-9]{,[0-9]}}-}"${script}-on-${HOST}.sh.done"
-}
+# Works out how far a recovery has come on this host, from its record of finished steps.
+# Two facts count even if the record lacks them: the original data has been set aside, and the start guard is open. A
+# power cut can come between a change and its line in the record, and the record may have been deleted by accident.
 
 # Prints the state of the recovery in a directory. The state is normally the furthest stage that the recovery has
 # reached (see get_recovery_stage). These special states take precedence:
@@ -1295,17 +1356,19 @@ has_finished_job_for() {
 #   rolling-back    a rollback has begun
 #   rolled-back     the rollback has finished
 get_recovery_state() {
-  local directory="$1"
-  if [[ -e "${directory}/quorum-intact" ]]; then
+  local RUN_DIR="$1"
+  local -A RECORDED
+  load_step_record || return
+  if [[ -n "${RECORDED['quorum-intact']:-}" ]]; then
     echo quorum-intact
-  elif [[ -e "${directory}/superseded" ]]; then
+  elif [[ -n "${RECORDED[superseded]:-}" ]]; then
     echo superseded
-  elif has_finished_job "${directory}" undo || [[ "${directory##*/}" == *.undone* ]]; then
+  elif [[ -n "${RECORDED[undo]:-}" || "${RUN_DIR##*/}" == *.undone* ]]; then
     echo rolled-back
-  elif [[ -e "${directory}/undone" ]]; then
+  elif [[ -e "${RUN_DIR}/undone" ]]; then
     echo rolling-back
   else
-    get_recovery_stage "${directory}"
+    get_recovery_stage "${RUN_DIR}"
   fi
 }
 
@@ -1314,20 +1377,21 @@ get_recovery_state() {
 #   on the recovery host   none, begun, restored, started (the restored cluster may have accepted writes), finished
 #   on any other host      none, begun, cleared (the host has set its old etcd data aside), rejoined
 get_recovery_stage() {
-  local directory="$1"
-  if has_finished_job "${directory}" verify || [[ -e "${directory}/closed" ]]; then
+  local RUN_DIR="$1"
+  local -A RECORDED
+  load_step_record || return
+  if [[ -n "${RECORDED[verify]:-}" ]]; then
     echo finished
-  elif [[ -e "${directory}/started" ]] || has_finished_job "${directory}" start \
-    || has_allowed_restored_etcd_start "${directory}"; then
+  elif [[ -n "${RECORDED[started]:-}${RECORDED[start]:-}" ]] || has_allowed_restored_etcd_start "${RUN_DIR}"; then
     echo started
-  elif has_finished_job "${directory}" reattach join client-clear client-restart \
-    || [[ -e "${directory}/returned" ]]; then
+  elif [[ -n "${RECORDED[reattach]:-}${RECORDED[join]:-}" ]] \
+    || [[ -n "${RECORDED['client-clear']:-}${RECORDED['client-restart']:-}" ]]; then
     echo rejoined
-  elif [[ -e "${directory}/cleared" ]]; then
+  elif [[ -n "${RECORDED[cleared]:-}" ]]; then
     echo cleared
-  elif [[ -e "${directory}/before/etcd" ]] || has_finished_job "${directory}" restore rewrite; then
+  elif [[ -n "${RECORDED[restore]:-}${RECORDED[rewrite]:-}" || -e "${RUN_DIR}/before/etcd" ]]; then
     echo restored
-  elif has_any_file "${directory}"/{id,before} || has_finished_job "${directory}" prepare; then
+  elif [[ -n "${RECORDED[prepare]:-}" ]] || has_any_file "${RUN_DIR}"/{id,before}; then
     echo begun
   else
     echo none
@@ -1336,7 +1400,7 @@ get_recovery_stage() {
 
 # Succeeds if this is the recovery host, and phase 4 has allowed its Control Plane to start. Two things must exist:
 #   joined/RECOVERY_ID   the directory that the start guard requires. Phase 4 creates it, but so does a rejoining host
-#   source               a marker file that only the recovery host has
+#   source               a file that only the recovery host has
 has_allowed_restored_etcd_start() {
   local directory="$1"
   [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
@@ -1346,10 +1410,13 @@ has_allowed_restored_etcd_start() {
 # are compared by modification time, because their numbers restart at 1 on a rebuilt recovery host.
 get_current_recovery_dir() {
   local parent="$1"
-  local directory current=''
-  for directory in "${parent}"/*-[0-9]*; do # avoids snapshots/, which may be a network mount that hangs
-    if [[ ! -e "${directory}/id" || -e "${directory}/superseded" ]]; then continue; fi
-    if [[ -z "${current}" || "${directory}/id" -nt "${current}/id" ]]; then current="${directory}"; fi
+  local RUN_DIR current=''
+  local -A RECORDED
+  for RUN_DIR in "${parent}"/*-[0-9]*; do # avoids snapshots/, which may be a network mount that hangs
+    if [[ ! -e "${RUN_DIR}/id" ]]; then continue; fi
+    load_step_record || return
+    if [[ -n "${RECORDED[superseded]:-}" ]]; then continue; fi
+    if [[ -z "${current}" || "${RUN_DIR}/id" -nt "${current}/id" ]]; then current="${RUN_DIR}"; fi
   done
   printf '%s\n' "${current}"
 }
@@ -1373,233 +1440,108 @@ has_recovery_stage() {
 
 has_started_restored_cluster() { has_recovery_stage started finished; }
 
-# ==== 8. Swarm ========================================================================================================
+# == steps.sh
 
-# == force-new-cluster.sh
-
-# Exits unless the Swarm has kept its quorum since phase 1. The Swarm can lose quorum a second time: a lost manager
-# returns, regains its vote, and then fails again.
-require_swarm_quorum() {
-  local counts reachable others
-  load_docker_info
-  counts=$(count_other_managers)
-  read -r reachable others <<<"${counts}"
-  if ! is_manager_majority "${reachable}" "${others}"; then
-    die 78 "the Swarm has lost quorum since phase 1: ${reachable} of its ${others} other managers are up" \
-      "run ${PREPARE_SCRIPT} again; it forces a new Swarm cluster and keeps the work done so far"
-  fi
+# Succeeds if the record has the given step.
+has_recorded_step() {
+  local name="$1"
+  local -A RECORDED
+  load_step_record || abort
+  [[ -n "${RECORDED["${name}"]:-}" ]]
 }
 
-# Succeeds if this machine is a Swarm manager that cannot reach enough other managers to form a majority.
-has_too_few_managers() {
-  local DOCKER_INFO counts
-  DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>/dev/null) || return 1 # require_swarm_leader reports that
-  is_true .Swarm.ControlAvailable <<<"${DOCKER_INFO}" || return 1
-  counts=$(count_other_managers) || abort
-  ! is_manager_majority "${counts% *}" "${counts#* }"
+# Reads the record in RUN_DIR into RECORDED, which maps each step to `TIME [RESULT]`. The caller declares that array.
+load_step_record() {
+  local name entry
+  RECORDED=()
+  load_steps_of_earlier_release || return
+  if [[ ! -e "${RUN_DIR}/steps" ]]; then return 0; fi
+  while read -r name entry; do
+    case "${entry}" in
+      '') ;; # a power cut has torn this line
+      [0-9]*) RECORDED["${name}"]="${entry}" ;;
+      *) RECORDED["${name}"]='' ;;
+    esac
+  done <"${RUN_DIR}/steps"
 }
 
-# Succeeds if too few managers are reachable and the Swarm also has no leader. Both are checked, because a manager that
-# is just starting looks unreachable. Forcing a new Swarm cluster by mistake would restart containers for nothing.
-needs_force_new_cluster() {
-  local leader
-  has_too_few_managers || return 1
-  leader=$(probe_swarm_leader) || abort
-  [[ "${leader}" != 'elected' ]]
+# Earlier releases left one file for each step, such as 05-remove-host-2-on-host-1.sh.done. Adds those steps to RECORDED.
+load_steps_of_earlier_release() {
+  local file name
+  local -A renamed=([clear]='client-clear' [restart]='client-restart' ['start-clients']='clients' [returned]='reattach'
+    [closed]='verify')
+  for file in "${RUN_DIR}"/{*.sh.done,started,cleared,joining,returned,closed,superseded,quorum-intact} \
+    "${RUN_DIR}"/{new-machine,new-node,deploying,from-backup}; do
+    if [[ ! -e "${file}" ]]; then continue; fi
+    name="${file##*/}"
+    if [[ "${name}" =~ ^([0-9]+-)?(.+)-on-"${HOST:-}"\.sh\.done$ ]]; then name="${BASH_REMATCH[2]}"; fi
+    RECORDED["${renamed["${name}"]:-${name}}"]=$(get_modification_time "${file}") || return
+  done
 }
 
-# Prints how many of the other managers are reachable, and how many there are. This tests their ports, because for half
-# a minute after losing quorum, Docker still answers as if it had a leader.
-count_other_managers() {
-  local listing reachable
-  local -a other_managers
-  # shellcheck disable=SC2016  # a jq variable
-  listing=$(get_docker_info '.Swarm | .NodeID as $own
-    | [.RemoteManagers[]? | select(.NodeID != $own).Addr] | join(" ")') || return
-  read -ra other_managers <<<"${listing}"
-  reachable=$(get_listening_endpoints 1.3 "${other_managers[@]}" | wc -l) || return # allows for one lost packet
-  echo "${reachable} ${#other_managers[@]}"
+# ==== 6. Quorum =======================================================================================================
+# Decides whether quorum is lost. A recovery never begins beside a cluster that can elect a leader. A server that does
+# not answer may only be cut off, so it does not count as lost unless the operator confirms that it is fenced.
+#
+# Sets: EXIT_HOOKS
+# State in plan-recovery/, on disk or in etcd: leader-seen
+
+# == stale-plan.sh
+# Stops phases 1 to 4 if the restore plan no longer fits. The phases do not examine the cluster themselves. Each begins
+# by running check.sh, which is read-only.
+
+# Exits unless check.sh finds that nothing has changed which the given job depends on. Its guards look for a returned
+# majority, a newer revision, a second recovery and changed data.
+require_guards_to_pass() {
+  local job="$1"
+  local original
+  original=$(get_original_data_dir)
+  # check.sh locks the original data through descriptor 6. The lock lasts for as long as this script keeps that open.
+  if [[ -e "${original}/member/snap/db" ]]; then exec 6<"${original}/member/snap/db"; fi
+  run_check --before "${job}"
 }
 
-# Succeeds if this manager and the other reachable managers together are a majority of the Swarm's managers.
-is_manager_majority() {
-  local reachable="$1" others="$2"
-  ((2 * (reachable + 1) > others + 1))
+# Runs check.sh with the given options, and exits if it fails.
+run_check() {
+  EXIT_HOOKS+=(record_old_cluster_leader)
+  run_script_for_phase check.sh --host "${HOST}" "$@" >&3
 }
 
-# Exits unless it is safe to force a new Swarm cluster: autolock is off, and the disk has room for a new Raft log.
-# On an autolocked Swarm, --force-new-cluster makes Docker leave the Swarm and remove every container on the machine.
-require_safe_to_force_new_cluster() {
-  local docker_root free=''
-  docker_root=$(get_docker_info .DockerRootDir)
-  if [[ -d "${docker_root}" ]]; then free=$(get_free_space "${docker_root}"); fi
-  if [[ -n "${free}" ]] && ((free < 200 * 1024)); then
-    die 75 "forcing a new Swarm cluster needs 200 MB, but ${docker_root} has $((free / 1024)) MB free" \
-      'make room, for example by truncating a container log, then run this script again'
-  elif [[ ! -r "${docker_root}/swarm/certificates/swarm-node.key" ]] \
-    || [[ ! -r "${docker_root}/swarm/docker-state.json" ]]; then
-    die 78 "cannot read the Swarm's state in ${docker_root}/swarm" \
-      'make sure that the Swarm is not autolocked, and force a new Swarm cluster yourself: docker swarm init --force-new-cluster; then run this script again'
-  elif has_match ENCRYPTED "${docker_root}/swarm/certificates/swarm-node.key"; then
-    die 78 'this Swarm is autolocked, so --force-new-cluster would remove every container' \
-      'if most managers are up, run: docker swarm update --autolock=false. If they are lost: docker swarm leave --force. Then run this script again'
-  fi
+# Runs when a phase exits. If check.sh has seen the old cluster with a leader, saves that evidence of a network partition
+# with the revision of this host's etcd data. The operator may power that leader off, and no later probe would see it.
+# A dry run saves it only if its restore plan may be applied later: with --save-plan, or under an interactive recover.sh.
+record_old_cluster_leader() {
+  local revision=''
+  if [[ -e "${SCRATCH}/leader-seen" ]]; then revision=$(<"${SCRATCH}/leader-seen"); fi
+  if [[ -z "${revision}" ]]; then return 0; fi
+  if is_dry_run && [[ -z "${OPTIONS['--save-plan']:-}" ]] && ! can_prompt_operator; then return 0; fi
+  run mkdir -p -- plan-recovery
+  run write_file plan-recovery/leader-seen <<<"${revision}"
+}
+
+# ==== 5. State ========================================================================================================
+
+# == set-aside.sh
+# A recovery deletes no data. It moves the old files into the directory RUN_DIR/before, so a rollback can put them back.
+
+is_original_etcd_moved_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
+
+# Prints the current path of the original etcd directory, which this recovery may already have moved aside.
+get_original_data_dir() {
+  if is_original_etcd_moved_aside; then echo "${RUN_DIR}/before/etcd"; else echo etcd; fi
 }
 
 # ==== 4. Service ======================================================================================================
 
-# == swarm/docker.sh
-
-# Runs a Docker command, and retries it on failure, because a Swarm is unreliable for a minute after it loses managers.
-# A command is not repeated if it has taken effect despite its error. A permanent error, such as "not found", ends the
-# script. Such errors are recognized by their text, because Docker has no separate exit status for them.
-docker_retry() {
-  local error_file="${SCRATCH}/docker-error.${BASHPID}" limit="${DEADLINE_SWARM}"
-  local output error deadline now spec_before LAST_STATE reported=''
-  # Allow more time for --constraint-add, which pins a service to a manager that has just joined. The join of a manager
-  # in another region can block changes to the Swarm for minutes.
-  if is_one_of --constraint-add "$@"; then limit="${DEADLINE_JOIN}"; fi
-  spec_before=$(get_spec_before_update "$@") || return
-  deadline=$(get_deadline "${limit}") || return
-  until { output=$(docker_once "$@"); } 2>"${error_file}"; do
-    error=$(tail -n 1 -- "${error_file}") || return
-    now=$(get_uptime) || return
-    if grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
-      die 75 "docker $* failed: ${error}" 'check docker info, then run this script again'
-    elif ((now >= deadline)); then
-      die_timed_out "docker $* failed: ${error:-no answer}" \
-        'check docker info, then run this script again; if Docker hangs: systemctl restart docker'
-    fi
-    if [[ -z "${reported}" ]]; then
-      info "Retrying docker ${*:1:2} for up to $((limit * ${WAIT_FACTOR:-1})) s: ${error:-no answer}"
-    fi
-    reported='yes'
-    sleep 3
-    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" 'run systemctl restart docker here' \
-      'done|repeatable' probe_docker_command_effect "${spec_before}" "$@"
-    if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
-  done
-  if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
-}
-
-# Runs a Docker command without retries, for probes. The timeout allows for Docker's 20 s wait for a Swarm leader.
-docker_once() { with_timeout 30 'docker' "$@"; }
-
-# Caches the output of "docker info" in DOCKER_INFO, because that command can take 20 s while the Swarm has no leader.
-load_docker_info() { DOCKER_INFO=$(docker_retry info --format '{{json .}}'); }
-
-# Prints a value from the cached output of "docker info". The argument is a jq filter.
-get_docker_info() {
-  local filter="$1"
-  jq -r "${filter} // empty" <<<"${DOCKER_INFO}"
-}
-
-# Prints the IDs of the running containers of this host's Control Plane.
-get_control_plane_containers() { docker_retry ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
-
-# Prints a value of a service's spec, given as a jq filter, or nothing.
-get_service_spec() {
-  local service="$1" filter="$2"
-  docker_retry service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
-}
-
-# Prints a Swarm service's replica count. Gives up after 3 s, rather than wait for the Swarm to find a leader.
-probe_replicas() {
-  local service="$1"
-  with_timeout 3 'docker' service inspect "${service}" | jq -ne 'input[0].Spec.Mode.Replicated.Replicas | numbers'
-} 2>/dev/null
-
-# Prints `elected` if the Swarm has a leader, and otherwise `none`. Without a leader, "docker node ls" fails or hangs.
-probe_swarm_leader() {
-  local error status=0
-  local leaderless='does not have a leader|no elected cluster leader|deadline ?exceeded|code = (unavailable|canceled)'
-  local no_manager='not a swarm manager|swarm is encrypted|certificates have expired'
-  error=$(docker_once node ls --quiet 2>&1 >/dev/null) || status=$?
-  if ! has_valid_answer "^124 |^1 .*(${leaderless}|${no_manager})" "${status}" "${error}"; then
-    printf '%s\n' "${error}" >&2
-    return "${status}"
-  fi
-  if ((status == 0)); then echo elected; else echo none; fi
-}
-
-# Exits unless the Swarm has a leader.
-require_swarm_leader() {
-  if poll_until "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader; then return 0; fi
-  if [[ "${LAST_STATE}" != 'none' ]]; then
-    die 75 'could not ask Docker whether the Swarm has a leader' 'correct the error above, then run this script again'
-  fi
-  die_timed_out 'the Swarm has no leader, or Docker does not answer' \
-    'start its other managers or, if they are lost, run: docker swarm init --force-new-cluster; then run this script again'
-}
-
 # == credentials.sh
 
-# Exits unless this machine is the host that the script is meant for, and has that host's etcd credentials. Exports the
-# credentials for etcdctl.
-require_host_and_etcd_credentials() {
-  require_expected_host_and_tools
-  require_commands 'etcdctl'
-  require_own_etcd_credentials "${DATA_DIR}" "run this script on ${HOST}; on a new machine, run: bash recover.sh"
-}
-
-# Exits unless the etcd credentials in the data directory, or in an extracted backup, are this host's own. Exports the
-# credentials for etcdctl.
-require_own_etcd_credentials() {
-  local directory="$1" fix="$2"
-  local damage
-  damage=$(describe_damaged_credentials "${directory}")
-  if [[ -n "${damage}" ]]; then
-    require_intact_ca_certificate "${directory}"
-    die 78 "${damage}" "${fix}"
-  elif ! load_credentials "${directory}"; then
-    die 78 "${directory}/generated.config.json is missing or has no etcd credentials" "${fix}"
-  fi
-  if [[ "${ETCDCTL_USER%%:*}" != "host-${HOST}" ]]; then
-    die 78 "${directory} belongs to etcd user ${ETCDCTL_USER%%:*}, not host-${HOST}" \
-      "run this script on ${HOST}, with its own data directory"
-  fi
-}
-
-# Prints an error message if any credential file in a data directory is empty or truncated. The Control Plane does not
-# fsync these files, so a power cut soon after the host has joined can damage them.
-describe_damaged_credentials() {
+# Exits unless the etcd credentials in a directory can be read. Exports the credentials for etcdctl. Unlike
+# require_own_etcd_credentials, this does not validate them, because check.sh or the previous phase has just done so.
+require_readable_etcd_credentials() {
   local directory="$1"
-  local damaged
-  damaged=$(list_damaged_credential_files "${directory}") || return
-  if [[ -z "${damaged}" ]]; then return 0; fi
-  echo "the credentials in ${directory} are empty or incomplete (${damaged}), so the Control Plane cannot start here. A power cut soon after a join can cause this"
-}
-
-# Exits if ca.crt is the only damaged credential file. That case has a simple fix: copy the file from any other host.
-require_intact_ca_certificate() {
-  local directory="$1"
-  local damaged
-  damaged=$(list_damaged_credential_files "${directory}")
-  if [[ "${damaged}" == 'ca.crt' ]]; then
-    die 78 "${directory}/certificates/ca.crt is empty or incomplete" \
-      'copy certificates/ca.crt from another host of the cluster or from a backup archive, then run this script again'
+  if ! load_credentials "${directory}"; then
+    die 78 "${directory}/generated.config.json is missing or has no etcd credentials" 'run bash recover.sh'
   fi
-}
-
-# Prints the names of the empty or truncated credential files in a data directory, separated by commas.
-list_damaged_credential_files() {
-  local directory="$1"
-  local file damaged=''
-  if ! has_generated_config "${directory}"; then return 0; fi
-  if is_file_truncated "${directory}/generated.config.json" '\}[[:space:]]*$'; then damaged='generated.config.json'; fi
-  for file in "${directory}"/certificates/{ca.crt,etcd-{user,server}.{crt,key}}; do
-    if is_file_truncated "${file}" '-----END [A-Z0-9 ]+-----'; then damaged+="${damaged:+, }${file##*/}"; fi
-  done
-  echo "${damaged}"
-}
-
-# Succeeds if a file is readable but cut short, which means that it lacks the given ending (a regular expression).
-is_file_truncated() {
-  local file="$1" ending="$2"
-  local text
-  [[ -r "${file}" ]] || return
-  IFS= read -rd '' text <"${file}" || true # stops at a NUL byte, which a power cut can leave in a file
-  [[ ! "${text}" =~ ${ending} ]]
 }
 
 # Exports the etcd credentials from a data directory for etcdctl. The password goes into the environment, because any
@@ -1614,293 +1556,6 @@ load_credentials() {
   ETCDCTL_USER=$(jq -Rsr 'fromjson? | objects | select(.etcd_username and .etcd_password)
     | "\(.etcd_username):\(.etcd_password)"' "${directory}/generated.config.json") || abort
   [[ -n "${ETCDCTL_USER}" ]]
-}
-
-# == machine.sh
-
-# Exits unless this machine is the host that the script is meant for, and has the tools that every script needs.
-require_expected_host_and_tools() {
-  require_commands jq curl openssl getent ip
-  require_base_tools
-  require_orchestrator_installed
-  require_host_address
-  require_machine_id
-}
-
-# Exits if this machine does not have the inventory's address for HOST, either on an interface or through NAT.
-require_host_address() {
-  local translation
-  if has_interface_with_address "${ADDRESS}"; then return; fi
-  if ! is_own_address "${ADDRESS}"; then
-    translation=$(print_nat_advice "${ADDRESS}")
-    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
-      "run this script on ${HOST}; if its address has changed, add --address with one of this machine's addresses (ip -o address). ${translation}"
-  fi
-  require_hairpin_nat
-}
-
-# Exits if /etc/machine-id differs from the inventory's ID for this host. A replacement machine passes in two cases: it
-# has no etcd credentials yet, or record_machine_id has saved its ID.
-require_machine_id() {
-  local actual='missing' recorded='none'
-  if [[ -z "${MACHINE_ID}" ]] || ! has_generated_config .; then return; fi
-  if [[ -r /etc/machine-id ]]; then actual=$(</etc/machine-id); fi
-  if [[ -r plan-recovery/machine-id ]]; then recorded=$(<plan-recovery/machine-id); fi
-  if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
-    die 78 "this machine's ID is ${actual}, but the inventory has ${MACHINE_ID} for ${HOST}" \
-      "run this script on ${HOST}; if this machine replaces ${HOST}, run: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
-  fi
-}
-
-# == swarm/service.sh
-
-# Exits if Docker, which runs the Control Plane, is not installed.
-require_orchestrator_installed() { require_commands 'docker'; }
-
-# Prints running or stopped for this host's Control Plane.
-get_service_state() {
-  local containers
-  containers=$(get_control_plane_containers) || return
-  if [[ -n "${containers}" ]]; then echo running; else echo stopped; fi
-}
-
-require_service_stopped() {
-  local replicas state
-  if ! poll_until "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader; then
-    die_timed_out 'the Swarm has no leader, or Docker does not answer' \
-      "run ${PREPARE_SCRIPT} again; it keeps the work done so far"
-  fi
-  replicas=$(get_service_spec "${SERVICE}" .Mode.Replicated.Replicas)
-  state=$(get_service_state)
-  if [[ "${replicas}" != 0 || "${state}" != 'stopped' ]]; then
-    die 78 "${SERVICE} must be stopped, but is scaled to ${replicas} and its container is ${state}" \
-      "docker service scale --detach ${SERVICE}=0, then run this script again"
-  fi
-}
-
-# Prints `stopped` if another host's Control Plane is known to be stopped: its Swarm node is ready, and its service is
-# scaled to 0. Otherwise prints what was found, or `silent` if the service cannot be read.
-probe_remote_control_plane() {
-  local host="$1"
-  local replicas node_state
-  if ! replicas=$(probe_replicas "${SERVICE_OF["${host}"]}"); then
-    echo silent
-  elif [[ "${replicas}" != 0 ]]; then
-    echo "its replica count is ${replicas}"
-  elif node_state=$(probe_service_node_state "${SERVICE_OF["${host}"]}") && [[ "${node_state}" == 'ready' ]]; then
-    echo stopped
-  else
-    echo "its node is ${node_state:-silent}"
-  fi
-}
-
-# ==== 2. Addresses ====================================================================================================
-
-# == translation.sh
-# Behind one-to-one NAT, a host's address is not on any of its network interfaces. To a script, that looks like the
-# wrong machine, or like a changed address. So the operator lists such addresses in /etc/plan-nat-addresses.
-
-list_nat_addresses() {
-  local address
-  if [[ ! -r /etc/plan-nat-addresses ]]; then return 0; fi
-  while read -r address _ || [[ -n "${address}" ]]; do
-    if [[ "${address}" == [[:alnum:]]* ]]; then get_ip_addresses "${address}" || return; fi
-  done </etc/plan-nat-addresses
-}
-
-# Succeeds if a host name or address belongs to this machine, either on a network interface or through NAT.
-is_own_address() {
-  local address="$1"
-  local translated ip_addresses ip_address
-  if has_interface_with_address "${address}"; then return 0; fi
-  translated=$(list_nat_addresses) || abort
-  if [[ -z "${translated}" ]]; then return 1; fi
-  ip_addresses=$(get_ip_addresses "${address}") || abort
-  for ip_address in ${ip_addresses}; do
-    if is_listed "${ip_address}" "${translated}"; then return 0; fi
-  done
-  return 1
-}
-
-# Prints advice for an operator whose machine is behind NAT: add its address to /etc/plan-nat-addresses.
-print_nat_advice() {
-  local address="$1"
-  echo "If a router translates ${address} to this machine (NAT): echo ${address} | tee -a /etc/plan-nat-addresses"
-}
-
-# Exits unless this machine can connect to its own translated address (hairpin NAT). The scripts reach this host's API
-# and etcd at that address, but not every router supports such connections. If the connection is refused, tries the
-# API's port on loopback. If that port is closed too, the check passes, because the Control Plane is simply stopped.
-require_hairpin_nat() {
-  local port
-  port=$(probe_port "${API_URL}")
-  if [[ "${port}" == 'silent' ]] || { [[ "${port}" == 'refused' ]] && is_listening "127.0.0.1:${API_URL##*:}"; }; then
-    die 75 "this machine cannot reach itself at ${API_URL}, although /etc/plan-nat-addresses lists that address" \
-      "if ${HOST} has moved, correct that file. Otherwise enable hairpin NAT on the router, or run (until the next reboot): ip address add ${ADDRESS} dev lo"
-  fi
-}
-
-# ==== 6. Quorum =======================================================================================================
-# Decides whether quorum is lost. A recovery never begins beside a cluster that can elect a leader. A server that does
-# not answer may only be cut off, so it does not count as lost unless the operator confirms that it is fenced.
-#
-# Sets: QUORUM_HOSTS, QUORUM_VERDICT, TALLY
-# State in $RUN_DIR: restore-plan.json, revision
-# State in plan-recovery/, on disk or in etcd: leader-seen
-
-# == guards.sh
-# Safety checks for phases 1 to 4. Each compares the current state with the restore plan, and stops the script if they
-# differ. They never change the restore plan: only a new run of check.sh does that.
-
-# Exits unless phase 1 ran in the last hour and since the last boot, the Control Plane is still stopped, the original
-# data is unchanged, and this is the only recovery. Also loads the restore plan that phase 1 has applied.
-require_restore_plan_still_valid() {
-  local addresses original digest
-  local fix="run ${PREPARE_SCRIPT} again; it keeps the work done so far"
-  load_phase_1_checkpoint
-  load_restore_plan "${RUN_DIR}/restore-plan.json" "${fix}"
-  if [[ "${APPLIED_PLAN}" != "${RESTORE[checksum]}" ]]; then die 78 'phase 1 has not finished on this machine' "${fix}"; fi
-  require_unexpired_plan 'phase 1' "${APPLIED_UPTIME}" "${fix}"
-  addresses=$(format_new_addresses)
-  if [[ "${addresses}" != "${RESTORE[addresses]:-}" ]]; then
-    die 78 "the list of hosts with a new address has changed since phase 1, from ${RESTORE[addresses]:-none} to ${addresses:-none}" "${fix}"
-  fi
-  require_service_stopped
-  original=$(get_original_data_dir)
-  lock_etcd_database "${original}/member/snap/db"
-  digest=$(get_data_digest "${original}")
-  if [[ "${digest}" != "${ORIGINAL_DIGEST}" ]]; then die 78 "the data in ${original} has changed since phase 1" "${fix}"; fi
-  require_movable_etcd_data
-  require_no_concurrent_recovery
-}
-
-# Locks etcd's database file until the script exits. etcd needs the same lock, so it cannot start on that file
-# meanwhile.
-lock_etcd_database() {
-  local file="$1"
-  local descriptor
-  if [[ ! -e "${file}" ]]; then return; fi
-  exec {descriptor}<"${file}"
-  if ! take_lock "${DEADLINE_STOP}" "${descriptor}"; then
-    die 78 "a process has ${DATA_DIR}/${file} open" 'stop that process (fuser -v lists it), then run this script again'
-  fi
-}
-
-# Exits unless every server that was running in phase 1 still answers, or was stopped by this recovery. If a server has
-# gone missing, someone may have stopped it to run a second recovery there. Two recoveries would cause split brain.
-require_no_concurrent_recovery() {
-  local host
-  for host in ${RESTORE[survivors]:-}; do
-    if ! poll_until "${DEADLINE_FRESH}" "${host}, which was running in phase 1" \
-      'running|stopped' probe_surviving_server "${host}"; then
-      die_timed_out "${host} was running in phase 1 and no longer answers, so someone else may be recovering it" \
-        "make sure that nobody else is recovering that host, then run ${PREPARE_SCRIPT} again and confirm that ${host} is fenced"
-    fi
-  done
-}
-
-# Prints `running` if another server's etcd is listening. Otherwise prints the state of that server's service.
-probe_surviving_server() {
-  local host="$1"
-  if is_listening "${PEER_URL_OF["${host}"]}"; then echo running; else probe_remote_control_plane "${host}"; fi
-}
-
-# Exits unless the other servers still have no leader and no majority, and none has newer data. Each of phases 2 to 4
-# repeats this check, because a fenced host may have come back.
-# The argument is the connection timeout, usually 0.3 s to keep the outage short. It is omitted just before other hosts
-# can reach the restored data. The default timeout is longer, so TCP has time to resend a lost packet.
-require_no_other_cluster() {
-  local seconds="${1:-}" revision
-  assess_quorum_of_servers "${OTHER_SERVERS[*]}" "${seconds}"
-  if [[ "${QUORUM_VERDICT}" == 'kept' ]]; then record_old_cluster_leader "${RESTORE[currentRevision]:-}"; fi
-  require_no_etcd_leader
-  require_no_majority 'power them off and run this script again, or return to the old cluster with rollback.sh'
-  if has_started_restored_cluster; then return 0; fi
-  revision=$(<"${RUN_DIR}/revision")
-  require_no_newer_data_elsewhere "${revision}"
-  if has_seen_old_cluster_leader; then
-    die 78 'the old cluster has had a leader since phase 1, so a replica may have taken over there' \
-      "run ${PREPARE_SCRIPT} again; it keeps the work done so far"
-  fi
-}
-
-# Writes a marker file which says that the old cluster has had a leader without this host. The file is needed because
-# the operator may power that leader off, and no later probe would see it. The argument is the revision of this host's
-# etcd data. A dry run writes the file only if its restore plan may be applied later: with --save-plan, or under an
-# interactive recover.sh.
-record_old_cluster_leader() {
-  local revision="$1"
-  if [[ -z "${revision}" ]]; then return 0; fi
-  if is_dry_run && [[ -z "${OPTIONS['--save-plan']:-}" ]] && ! can_prompt_operator; then return 0; fi
-  run mkdir -p -- plan-recovery
-  run write_file plan-recovery/leader-seen <<<"${revision}"
-}
-
-# Succeeds if the restore plan treats this host's etcd data as current, although the old cluster has gone on without it.
-# The evidence is the marker file of record_old_cluster_leader. It counts only until this host's revision has risen.
-has_seen_old_cluster_leader() {
-  [[ -n "${RESTORE[currentRevision]:-}" && -e plan-recovery/leader-seen ]] \
-    && ((RESTORE[currentRevision] <= $(<plan-recovery/leader-seen)))
-}
-
-# ==== 5. State ========================================================================================================
-
-# == restore-plan.sh
-
-# Reads a restore plan into RESTORE, and exits unless it is intact and was made for this host with this bundle.
-load_restore_plan() {
-  local file="$1" fix="$2"
-  local fields checksum name value
-  declare -gA RESTORE=()
-  if [[ ! -f "${file}" ]]; then die 78 "the restore plan ${file} does not exist" "${fix}"; fi
-  fields=$(get_output_allowing_failure '^[25] .*(jq: error|parse error)' jq_read_restore_plan -nrcS "${file}")
-  checksum=$(sha256sum <<<"${fields%%$'\n'*}")
-  while read -r name value; do RESTORE["${name:-none}"]="${value}"; done <<<"${fields#*$'\n'}"
-  if [[ "${RESTORE[format]:-} ${RESTORE[checksum]:-}" != "restore-plan/1 ${checksum%% *}" ]]; then
-    die 78 "${file} is damaged, has been edited, or is not a restore plan" "${fix}"
-  elif [[ "${RESTORE[recoveryHost]}" != "${HOST}" ]]; then
-    die 78 "${file} is a restore plan for ${RESTORE[recoveryHost]}, not ${HOST}" "${fix}"
-  elif [[ "${RESTORE[bundle]}" != "${PLAN}" ]]; then
-    die 78 "${file} was made with another bundle" "use that bundle, or ${fix}"
-  fi
-}
-
-# Exits unless the restore plan is from this boot, and has not expired. It expires an hour after `event`, which is the
-# check or phase 1. `since` is the system's uptime at that event, and `fix` is the advice for the error message.
-require_unexpired_plan() {
-  local event="$1" since="$2" fix="$3"
-  local uptime
-  uptime=$(get_uptime)
-  if [[ "${RESTORE[boot]}" != "$(</proc/sys/kernel/random/boot_id)" ]]; then
-    die 78 "this machine has rebooted since ${event}" "${fix}"
-  elif ((uptime - since >= 3600)); then
-    die 78 "the restore plan has expired: ${event} ran more than an hour ago" "${fix}"
-  fi
-}
-
-# Prints the addresses that differ from the inventory's, as HOST=ADDRESS,... (the format of --moved).
-format_new_addresses() {
-  local host moves=''
-  for host in "${HOSTS[@]}"; do
-    if has_moved "${host}"; then moves+="${moves:+,}${host}=${ADDRESSES_OF["${host}"]%% *}"; fi
-  done
-  echo "${moves}"
-}
-
-# == read-restore-plan.jq
-
-# Converts a restore plan into lines for bash. Line 1 is the plan without its checksum, so that the caller
-# can recompute the checksum. Each further line is NAME VALUE, for a field that the phases use.
-jq_read_restore_plan() {
-  jq '
-    [inputs] | select(length == 1)[0]
-    | del(.checksum), ({checksum, format, steps, fence, survivors} + .promotion + .facts.options
-      + (.facts | {recoveryHost: .host, bundle, recovery, boot, uptime, addresses, fileRevision: .data.fileRevision})
-      + {decisions: [.facts.decisions | to_entries[] | "\(.key)=\(.value)"]}
-      + (.facts.backup | {backupFile: .file, backupRevision: .revision, backupMember: .member})
-      + (.facts.orchestrator | del(.settings))
-      + (.facts.servers | map({"server:\(.id)": [.state, .revision // "unknown"]}) | add)
-      | to_entries[] | select(.value) | "\(.key) \([.value] | flatten | map(tostring) | join(" "))")' "$@"
 }
 
 # ==== 2. Addresses ====================================================================================================
@@ -1962,16 +1617,6 @@ record_new_addresses() {
   if [[ "${moves}" != "${SAVED_ADDRESS_CHANGES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
 }
 
-# Succeeds if a host's IP address differs from the inventory's.
-has_moved() {
-  local host="$1"
-  [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
-}
-
-# Succeeds if this host's certificates and configuration may have an old IP address: the host has moved, or --address is
-# given. --address counts even if it matches the inventory, because the inventory may be newer than those files.
-has_own_address_changed() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
-
 # Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host whose IP address differs from the one in the inventory.
 list_address_changes() {
   local moved_host
@@ -1980,546 +1625,21 @@ list_address_changes() {
   done | sort
 }
 
-# ==== 4. Service ======================================================================================================
-
-# == swarm/repetition.sh
-# Decides whether to retry a Docker command after a timeout, when the command may have taken effect anyway. Most
-# commands are safe to repeat. The exceptions are:
-# - service update --force, which would restart the service again
-# - service update --constraint-add, which would add a duplicate
-# - service update --mount-add, after which a lost server's service would never start when the server returns
-# - swarm leave, node update --label-rm, service create and service rm, which fail the second time
-
-# Prints a service's current spec if the arguments are a "docker service update" that must not run twice. Otherwise
-# prints nothing. If the update times out, the caller compares the specs to learn whether it has taken effect.
-get_spec_before_update() {
-  local unrepeatable='^service update (.* )?--(force|constraint-add|mount-add) '
-  if [[ "$*" =~ ${unrepeatable} ]]; then
-    docker_retry service inspect "${*: -1}" | jq -c '.[0].Spec'
-  fi
-}
-
-# Checks a Docker command that has reported a failure. Prints `done` if it has taken effect anyway, or `repeatable` if
-# it may be run again.
-probe_docker_command_effect() {
-  local spec_before="$1" command="${*:2}" target="${*: -1}"
-  local is_done='false' name
-  if [[ -n "${spec_before}" ]]; then
-    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old') || return
-  elif [[ "${command}" == 'swarm leave '* ]]; then
-    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"') || return
-  elif [[ "${command}" =~ ^node\ update\ --label-rm\ ([^ ]+) ]]; then
-    name="${BASH_REMATCH[1]}"
-    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null') || return
-  elif [[ "${command}" =~ ^service\ create\ .*--name\ ([^ ]+) ]]; then
-    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false) || return
-  elif [[ "${command}" == 'service rm '* ]]; then
-    is_done=$(probe_service_existence "${target}" false true) || return
-  fi
-  case "${is_done}" in
-    true) echo 'done' ;;
-    false) echo repeatable ;;
-    *) return 1 ;;
-  esac
-} 2>/dev/null
-
-# Checks whether a Swarm service exists, and prints the word `if_present` or `if_absent`. Fails if Docker cannot tell.
-probe_service_existence() {
-  local service="$1" if_present="$2" if_absent="$3"
-  local error
-  if error=$(docker_once service inspect "${service}" 2>&1 >/dev/null); then
-    echo "${if_present}"
-  elif [[ "${error,,}" == *'no such service'* ]]; then
-    echo "${if_absent}"
-  else
-    return 1
-  fi
-}
-
-# ==== 5. State ========================================================================================================
-
-# == set-aside.sh
-# A recovery deletes no data. It moves the old files into the directory RUN_DIR/before, so a rollback can put them back.
-
-# Prints a digest of the names, inodes, sizes and modification times of the files in an etcd data directory. Renaming
-# the directory does not change the digest, but writing, replacing or deleting a file does.
-get_data_digest() {
-  local directory="$1"
-  if [[ -d "${directory}/member" ]]; then
-    find "${directory}/member" -ignore_readdir_race -type f -printf '%f %i %s %T@\n'
-  fi | sort | sha256sum
-}
-
-is_original_etcd_moved_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
-
-# Prints the current path of the original etcd directory, which this recovery may already have moved aside.
-get_original_data_dir() {
-  if is_original_etcd_moved_aside; then echo "${RUN_DIR}/before/etcd"; else echo etcd; fi
-}
-
-# ==== 4. Service ======================================================================================================
-
-# == swarm/placement.sh
-
-# Prints the state of the Swarm node that a service runs on, such as ready or down.
-probe_service_node_state() {
-  local service="$1"
-  local node task
-  node=$(docker_once service inspect "${service}" | jq -r '[.[0].Spec.TaskTemplate.Placement.Constraints[]?
-    | capture("^ *node.(id|hostname) *== *(?<node>[^ ]+)").node] | last // empty') || return
-  if [[ -z "${node}" ]]; then # the service is placed by a node label, so use its latest task's node
-    task=$(docker_once service ps -q "${service}" | sed -n 1p) || return
-    node=$(docker_once inspect "${task}" | jq -r '.[0].NodeID // empty') || return
-  fi
-  probe_swarm_node_state "${node}"
-} 2>/dev/null
-
-# Prints the state of a Swarm node, such as ready or down.
-probe_swarm_node_state() {
-  local node="$1"
-  docker_once node inspect --format '{{.Status.State}}' "${node:-none}" | grep .
-} 2>/dev/null
-
-# ==== 8. Swarm ========================================================================================================
-
-# == settings.sh
-# Carries a Swarm's ports, address pool and other settings over to a new Swarm. Firewalls and routes depend on them.
-
-# Prints the Swarm's current settings, such as its ports and address pool, as JSON.
-get_swarm_settings() {
-  local docker_root state=''
-  docker_root=$(get_docker_info .DockerRootDir) || return
-  if [[ -r "${docker_root}/swarm/docker-state.json" ]]; then
-    state=$(jq -Rsc 'fromjson? | objects' "${docker_root}/swarm/docker-state.json") || return
-  fi
-  jq_swarm_settings -nc <<<"${DOCKER_INFO} ${state}"
-}
-
-# Sets SWARM_SETTINGS to the Swarm's ports, address pool and other settings. They are merged from four sources, and
-# later sources take precedence:
-#   1. this host's newest backup
-#   2. the backup that is being restored
-#   3. the settings that this recovery saved before leaving the old Swarm
-#   4. the running Docker
-load_swarm_settings() {
-  SWARM_SETTINGS=$(
-    {
-      get_archived_swarm_settings
-      get_backup_metadata .swarm
-      if [[ -e "${RUN_DIR:-${SCRATCH}}/swarm-settings" ]]; then cat -- "${RUN_DIR:-${SCRATCH}}/swarm-settings"; fi
-      get_swarm_settings
-    } | jq -sc add
-  )
-}
-
-# Prints the Swarm settings that are recorded in this host's newest backup archive, if there is one.
-get_archived_swarm_settings() {
-  local archive
-  is_file_system_responding "${DATA_DIR}/plan-recovery/snapshots" || return 0
-  archive=$(list_archives | sed -n 1p)
-  if [[ -z "${archive}" ]]; then return 0; fi
-  # A failure must not stop a recovery, which may need no backup at all.
-  with_timeout 5 tar -xOf "${archive}" --occurrence running.json | jq -c '.swarm | objects' \
-    || warn "could not read the Swarm's settings from ${archive}; continuing without them"
-}
-
-# ==== 7. Archives =====================================================================================================
-# Opens and verifies backups, which may be encrypted, compressed or on a share that hangs. A backup is used only once
-# it is known to be complete and to belong to this cluster.
-#
-# State in plan-recovery/, on disk or in etcd: snapshots
-
-# == share.sh
-# Detects a network share that hangs. Backups may be on such a share, and the outage may have taken it down too.
-
-# Fails if the file system of a path does not answer within 3 s. Check this before using a path on a share, where an
-# access could block forever. The path need not exist. The test reads the file system's statistics, because those are
-# never cached.
-is_file_system_responding() {
-  local path="$1"
-  local status=0 timed_out=124
-  with_timeout 3 stat -f -- "${path}" || status="$?"
-  ((status != timed_out))
-} >/dev/null 2>&1
-
-# == archive.sh
-# Reading backups. An archive is a tar file that starts with manifest.json and ends with snapshot.db. A bare etcd
-# snapshot is a backup too, but contains no certificates or configuration.
-
-# Prints the archives that this host has written, newest first. The order comes from the sequence number at the end of
-# each name, because the clock may have been wrong.
-list_archives() {
-  local candidate
-  for candidate in "${DATA_DIR}/plan-recovery/snapshots/${CLUSTER}-${HOST}-"????????T??????Z-*.tar; do
-    if [[ "${candidate}" =~ Z-([1-9][0-9]*)\.tar$ ]]; then
-      printf '%s\t%s\n' "${BASH_REMATCH[1]}" "${candidate}"
-    fi
-  done | sort -rn | cut -f 2-
-}
-
-# == files.sh
-# Finds the files that the Control Plane needs outside its data directory, such as TLS certificates. They are taken from
-# this machine, or else from this host's backup archive.
-
-# Applies a jq filter to the backup's running.json, which describes the Control Plane that was running when the backup
-# was taken. Prints nothing if the backup lacks that file, as bare snapshots and archives of earlier releases do.
-get_backup_metadata() {
-  local filter="$1"
-  local record="${ARCHIVE_DIR:-${SCRATCH}/backup}/running.json"
-  if [[ -e "${record}" ]]; then jq -r "${filter} // empty" "${record}"; fi
-}
-
-# ==== 8. Swarm ========================================================================================================
-
-# == swarm-settings.jq
-
-# Prints the settings of the Swarm, such as its ports and address pool. The inputs are "docker info" and the
-# local docker-state.json, because each can be incomplete. "docker info" has the cluster-wide settings only on
-# a manager with a leader. docker-state.json has some of them only on the node that created the Swarm.
-jq_swarm_settings() {
-  jq '
-    # Splits ADDRESS:PORT into an object.
-    def endpoint: strings | capture("^\\[?(?<address>.*?)\\]?:(?<port>[0-9]+)$") | .port |= tonumber;
-
-    input.Swarm as $swarm | (first(inputs) // {}) as $node | $swarm.Cluster as $cluster
-    | ([$swarm.RemoteManagers[]?] | sort_by(.NodeID != $swarm.NodeID)[0].Addr | endpoint // {}) as $manager
-    | ($node.ListenAddr | endpoint // {}) as $listen
-    | {
-      managerPort: $manager.port,
-      listenAddress: $listen.address,
-      listenPort: $listen.port,
-      advertiseAddress: $swarm.NodeAddr,
-      dataPathAddress: $node.DataPathAddr,
-      dataPathPort: ($cluster.DataPathPort // $node.DataPathPort),
-      addressPools: ($cluster.DefaultAddrPool // $node.DefaultAddressPool),
-      subnetSize: ($cluster.SubnetSize // $node.SubnetSize),
-      taskHistoryLimit: $cluster.Spec.Orchestration.TaskHistoryRetentionLimit,
-      heartbeat: $cluster.Spec.Dispatcher.HeartbeatPeriod,
-      certificateExpiry: $cluster.Spec.CAConfig.NodeCertExpiry,
-      snapshotInterval: $cluster.Spec.Raft.SnapshotInterval,
-      maxSnapshots: $cluster.Spec.Raft.KeepOldSnapshots,
-      notKept: (($cluster.Spec | values | [(select(.EncryptionConfig.AutoLockManagers) | "autolock"),
-        (.CAConfig.ExternalCAs[0] | values | "external CA"), (.TaskDefaults.LogDriver | values | "default log driver")]) // null)
-    }
-    | del(.dataPathPort, .subnetSize | select(. == 0)) | del(.[] | select(. == null or . == ""))' "$@"
-}
-
-# ==== 6. Quorum =======================================================================================================
-
-# == quorum.sh
-# Verifies that quorum is really lost, before a recovery creates a new cluster.
-#
-# Problem: if the old cluster can still elect a leader, restoring a second one causes split brain. A server that does
-# not answer may only be behind a network partition.
-# Rule: a recovery proceeds only if all of these are true:
-# - No server has a leader, and too few voting members can run to elect one.
-# - The operator confirms that every unreachable server is fenced.
-# - No running server has newer data than the data to be restored.
-# Reason: no probe can tell a powered-off server from a partitioned one, and the restore discards every other server's
-# etcd data.
-
-# Decides from the latest probes of the servers whether quorum is lost. Sets QUORUM_VERDICT (such as `lost` or `kept`),
-# QUORUM_HOSTS (the servers that cause that result) and TALLY (a phrase that says how many voting members can run).
-assess_quorum_from_probes() {
-  local host result
-  result=$(
-    for host in "${SERVERS[@]}"; do
-      echo "${host} ${STATE_OF["${host}"]:-unreachable} ${VOTERS_OF["${host}"]:-}"
-    done | jq_assess_server_probes -Rnr
-  )
-  IFS=';' read -r QUORUM_VERDICT QUORUM_HOSTS TALLY <<<"${result}"
-}
-
-# Exits unless etcd has stopped at the former address of every server that has moved.
-# Then probes the given servers, and decides whether quorum is lost. `seconds` is the connection timeout.
-assess_quorum_of_servers() {
-  local servers="$1" seconds="${2:-}"
-  require_no_etcd_at_old_addresses "${seconds}"
-  probe_etcd_servers "${servers}" "${seconds}"
-  if is_one_of unknown "${STATE_OF[@]}"; then
-    sleep 2 # a server may be starting or stopping right now
-    probe_etcd_servers "${servers}" "${seconds}"
-  fi
-  assess_quorum_from_probes
-}
-
-# Exits if the latest probes have found a server that has a leader, or might have one.
-require_no_etcd_leader() {
-  local host="${QUORUM_HOSTS%% *}"
-  if [[ "${QUORUM_VERDICT}" == 'kept' ]] && has_marker_file id; then
-    die 78 "${host} has a leader: continuing would cause split brain" \
-      "keep that cluster and roll back here with rollback.sh, or power ${host} off and run bash recover.sh"
-  elif [[ "${QUORUM_VERDICT}" == 'kept' ]]; then
-    die 78 "${host} has a leader: quorum is not lost" \
-      "start the hosts that are down, or replace a destroyed one with bash recover.sh --replace HOST. If ${host} was recovered, run the recover.sh of its bundle here"
-  elif [[ "${QUORUM_VERDICT}" == 'inconclusive' ]]; then
-    die 75 "${host} accepts connections but does not answer, so it may have a leader" \
-      "run this script again in a minute; if it still hangs, stop the Control Plane on ${host}"
-  fi
-}
-
-# Exits unless the latest probes show that too few voting members can run to elect a leader.
-require_no_majority() {
-  local fix="$1"
-  if [[ "${QUORUM_VERDICT}" == 'unknown-voter' ]]; then require_server_in_inventory "${QUORUM_HOSTS%% *}"; fi
-  if [[ "${QUORUM_VERDICT}" != 'lost' ]]; then die 78 "${QUORUM_HOSTS} can elect a leader: ${TALLY}" "${fix}"; fi
-}
-
-# Exits if a voting member is not in this bundle's inventory. The scripts could neither probe such a server, nor have it
-# fenced, nor keep it stopped.
-require_server_in_inventory() {
-  local name="$1"
-  if ! is_one_of "${name}" "${SERVERS[@]}"; then
-    die 78 "${name} is a server of this cluster, but not in this bundle's inventory" \
-      'use a current bundle, or add that server to the inventory and compile again'
-  fi
-}
-
-# Exits if another running server has, or might have, newer data than this revision.
-require_no_newer_data_elsewhere() {
-  local revision="$1"
-  local running host first=''
-  if has_marker_file id; then first='roll back here with rollback.sh, then '; fi
-  running=$(get_other_servers_in_state running)
-  for host in ${running}; do
-    if [[ "${REVISION_OF["${host}"]}" == 'unknown' ]]; then
-      die 75 "could not read the revision of ${host}, which may have newer data" \
-        "run this script again in a minute; or, to discard any changes that only ${host} has, power ${host} off and fence it"
-    elif ((${REVISION_OF["${host}"]} > revision)); then
-      die 78 "${host} has newer data: revision ${REVISION_OF["${host}"]}, against ${revision} here" \
-        "${first}recover on ${host} ${OTHER_BUNDLE_ADVICE}; or, to discard those changes, power ${host} off and fence it"
-    fi
-  done
-}
-
-# ==== 2. Addresses ====================================================================================================
-
-# == former-addresses.sh
-# Finds etcd members and certificates that still use a host's old IP address after that address has changed.
-
-# Exits unless etcd has stopped at each moved server's old IP address. A machine at the old address could still be
-# running the old cluster. The other checks would miss that machine, because they probe only the new address.
-require_no_etcd_at_old_addresses() {
-  local seconds="${1:-1.3}" # allows for one lost packet
-  local host former url listening fix
-  local -A host_at=()
-  for host in "${!FORMER_ADDRESS_OF[@]}"; do
-    former="${FORMER_ADDRESS_OF["${host}"]}"
-    if ! is_one_of "${host}" "${SERVERS[@]}" || has_interface_with_address "${former}"; then continue; fi
-    url=$(get_url_with_address "${PEER_URL_OF["${host}"]}" "${former}")
-    host_at["${url}"]="${host}"
-  done
-  if ((${#host_at[@]} == 0)); then return 0; fi
-  listening=$(get_listening_endpoints "${seconds}" "${!host_at[@]}")
-  if [[ -n "${listening}" ]]; then
-    host="${host_at["${listening%%$'\n'*}"]}" former="${FORMER_ADDRESS_OF["${host}"]}"
-    fix="power that machine off, then run this script again. Only if that machine is not part of this cluster, leave it on, and run: ip route add unreachable ${former}"
-    if [[ "${host}" == "${HOST}" ]]; then
-      fix="first check that this address belongs to another machine. $(print_nat_advice "${former}"), and leave out --address. Otherwise ${fix}"
-    fi
-    die 78 "etcd is listening at ${former}, the former address of ${host}, which risks split brain" "${fix}"
-  fi
-}
-
 # ==== 3. Cluster ======================================================================================================
 
 # == members.sh
 
-# Calls one of etcd's HTTP endpoints. These work without quorum, because they need only a client certificate. etcdctl
-# fails without quorum, because it must log in, and a login needs quorum.
-etcd_http_request() {
-  local seconds="$1"
-  http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
-}
-
 # Asks the etcd member at a client URL whether it has a leader. Prints yes, no, or silent if there is no usable answer.
 probe_etcd_has_leader() {
-  local client_url="$1"
+  local client_url="$1" seconds="${2:-2}"
   local health
-  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") \
+  health=$(etcd_http_request "${seconds}" "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") \
     || is_http_or_network_error || return
   case "${health}" in
     *'"health":"true"'*) echo yes ;;
     *'RAFT NO LEADER'*) echo no ;;
     *) echo silent ;;
   esac
-}
-
-# Prints the voting members that an etcd member knows of, separated by commas. This asks the peer port, which answers
-# even without a leader.
-get_known_voters() {
-  local peer_url="$1"
-  etcd_http_request 5 --http1.1 "${peer_url}/members" \
-    | jq -ner 'input | map(select(.isLearner | not) | .name // "" | sub("^$"; "(unstarted)"))
-        | select(length > 0) | join(",")' 2>/dev/null
-}
-
-# Prints an etcd member's current revision, read from its /metrics endpoint.
-get_revision_from_metrics() {
-  local client_url="$1"
-  etcd_http_request 5 "${client_url}/metrics" \
-    | awk '$1 == "etcd_debugging_mvcc_current_revision" { printf "%.0f\n", $2; found = 1 } END { exit !found }'
-}
-
-# Prints an etcd member's revision, read from its peer port. This works even if the member has had no leader since it
-# started. Its client port does not answer in that state.
-get_revision_from_peer_port() {
-  local peer_url="$1"
-  etcd_http_request "${DEADLINE_ETCD}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
-    | jq -ne 'input.header.revision | numbers' 2>/dev/null
-}
-
-# Prints the state of a server, from the first of its addresses that answers:
-#   serving                          it has a leader
-#   running REVISION VOTERS LEADER   its etcd answers, but shows no leader. REVISION may be `unknown`. LEADER is `no`
-#                                    if etcd reported "no leader", or `silent` if only its peer port answers
-#   uninitialized                    it has no data
-#   unreachable                      no port accepts a connection, which does not prove that it is off
-#   unknown                          a port is open, but there is no usable answer
-# The default connection timeout, 1.3 s, leaves time for TCP to retransmit one lost packet.
-probe_server() {
-  local host="$1" seconds="${2:-1.3}"
-  local addresses="${ADDRESSES_OF["${host}"]}" address api_url client_url peer_url listening
-  # If this host's IP address has changed, its certificate may not cover the new one yet, so probe it on loopback.
-  if [[ "${host}" == "${HOST}" ]] && has_own_address_changed; then addresses='127.0.0.1'; fi
-  for address in ${addresses}; do
-    api_url=$(get_url_with_address "${API_URL_OF["${host}"]}" "${address}") || return
-    client_url=$(get_url_with_address "${CLIENT_URL_OF["${host}"]}" "${address}") || return
-    peer_url=$(get_url_with_address "${PEER_URL_OF["${host}"]}" "${address}") || return
-    listening=$(get_listening_endpoints "${seconds}" "${api_url}" "${client_url}" "${peer_url}") || return
-    if [[ -n "${listening}" ]]; then
-      probe_server_at_urls "${api_url}" "${client_url}" "${peer_url}" || return
-      return
-    fi
-  done
-  echo unreachable
-}
-
-# Does the work of probe_server for one address with an open port: prints the server's state, such as `serving`.
-probe_server_at_urls() {
-  local api_url="$1" client_url="$2" peer_url="$3"
-  local has_leader api_state='silent' voters revision
-  has_leader=$(probe_etcd_has_leader "${client_url}") || return
-  if [[ "${has_leader}" == 'silent' ]]; then api_state=$(probe_api "${api_url}" 2) || return; fi
-
-  if [[ "${has_leader}" == 'yes' || "${api_state}" == 'serving' ]]; then
-    echo serving
-  elif voters=$(get_known_voters "${peer_url}"); then
-    if [[ "${has_leader}" == 'silent' ]] || ! revision=$(get_revision_from_metrics "${client_url}"); then
-      revision=$(retry_once get_revision_from_peer_port "${peer_url}") || revision='unknown'
-    fi
-    echo "running ${revision} ${voters} ${has_leader}"
-  else
-    echo "${api_state/silent/unknown}"
-  fi
-}
-
-# Probes servers in parallel. Stores the results by host in STATE_OF, REVISION_OF, VOTERS_OF and HAS_LEADER_OF.
-probe_etcd_servers() {
-  local servers="$1" seconds="${2:-}"
-  local answers host state revision voters has_leader
-  declare -gA STATE_OF=() REVISION_OF=() VOTERS_OF=() HAS_LEADER_OF=()
-  if [[ -z "${servers}" ]]; then return; fi
-  answers=$(query_each_in_parallel "${servers}" describe_server "${seconds}")
-  while read -r host state revision voters has_leader; do
-    STATE_OF["${host}"]="${state}"
-    REVISION_OF["${host}"]="${revision:-unknown}"
-    VOTERS_OF["${host}"]="${voters}"
-    # shellcheck disable=SC2034  # only check.sh reads it
-    HAS_LEADER_OF["${host}"]="${has_leader}"
-    debug "${host}: ${STATE_OF["${host}"]}, revision ${REVISION_OF["${host}"]}, voters ${VOTERS_OF["${host}"]:-unknown}"
-  done <<<"${answers}"
-}
-
-# Probes a server, and prints its name and state on one line, such as `host-2 serving`.
-describe_server() {
-  local seconds="$1" host="$2"
-  printf '%s ' "${host}"
-  probe_server "${host}" "${seconds}"
-}
-
-# Prints the other servers that were in the given state when they were last probed.
-get_other_servers_in_state() {
-  local state="$1"
-  local host
-  for host in "${OTHER_SERVERS[@]}"; do
-    if [[ "${STATE_OF["${host}"]:-}" == "${state}" ]]; then echo "${host}"; fi
-  done | paste -sd ' '
-}
-
-# == api.sh
-
-# Calls the Control Plane API. Takes a timeout in seconds, followed by curl's arguments.
-api_request() {
-  local seconds="$1"
-  http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
-}
-
-# Prints the state of the API at a URL: serving, uninitialized (it belongs to no cluster yet), or silent (any other
-# answer, or none). /v1/version is not used for this, because it answers even without data or quorum.
-probe_api() {
-  local url="$1" seconds="${2:-5}"
-  local http_status
-  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || is_http_or_network_error \
-    || return
-  case "${http_status}" in
-    200) echo serving ;;
-    409) echo uninitialized ;;
-    *) echo silent ;;
-  esac
-}
-
-# ==== 6. Quorum =======================================================================================================
-
-# == assess-server-probes.jq
-
-# Decides whether quorum is lost. Reads one line for each server: ID STATE VOTING_MEMBERS. Prints the
-# verdict, the servers on which it is based, and a phrase for the operator. For example:
-#   lost;host-1;1 of 3 voting members can run, 2 required
-jq_assess_server_probes() {
-  jq '
-    # The rule that decides whether quorum is lost, for phases 1 to 4 and triage.sh.
-    # watch.sh has its own version of the rule, and tests check that the two agree.
-    # The input lists every server as {id, state, voters}. `state` is a result of probe_server, or `startable` for a
-    # stopped member with intact data. `voters` is the list of voting members that the server reports, or null.
-
-    # Returns how many members of the input list make a majority.
-    def quorum_size: length / 2 | floor + 1;
-    # Returns the IDs of the servers that are in any of the given states.
-    def ids_in(states): map(select(.state | IN(states)).id);
-
-    # Returns each server'\''s list of voting members, because the servers can disagree. If no server reports a list,
-    # returns the inventory'\''s servers as the only list.
-    def reported_voter_lists: [.[].voters | values] as $lists | if $lists == [] then [map(.id)] else $lists end;
-    # Returns the voting members that are not in the inventory.
-    def list_unknown_voters: (reported_voter_lists | add | unique) - map(.id) - ["(unstarted)"];
-
-    # Counts the voting members that can run. If the servers report different member lists, this uses the list
-    # with the best chance of a majority. A majority in any one list means that quorum is not lost.
-    def count_voters:
-      ids_in("running", "startable") as $can_run
-      | reported_voter_lists
-      | map({total: length, required: quorum_size, available: map(select(IN($can_run[])))}
-        | .missing = .required - (.available | length))
-      | min_by(.missing);
-
-    # Decides whether quorum is lost. Returns the `verdict`, and in `hosts` the servers that it is based on.
-    # The verdict is `lost` only if all of these are true:
-    # - No server reports a leader, and no server'\''s state is `unknown`.
-    # - Every voting member is in the inventory.
-    # - Too few members can run to elect a leader.
-    def assess_quorum:
-      count_voters as $count
-      | if ids_in("serving") != [] then {verdict: "kept", hosts: ids_in("serving")}
-        elif ids_in("unknown") != [] then {verdict: "inconclusive", hosts: ids_in("unknown")}
-        elif list_unknown_voters != [] then {verdict: "unknown-voter", hosts: list_unknown_voters}
-        elif $count.missing <= 0 then {verdict: "electable", hosts: $count.available}
-        else {verdict: "lost", hosts: $count.available} end
-      | . + ($count | {required, missing,
-          tally: "\(.available | length) of \(.total) voting members can run, \(.required) required"});
-    [inputs | split(" ") as [$id, $state, $voters]
-      | {$id, $state, voters: (if $voters == "" then null else $voters | split(",") end)}]
-    | assess_quorum | "\(.verdict);\(.hosts | join(" "));\(.tally)"' "$@"
 }
 
 # ==== 12. Promotion ===================================================================================================
@@ -2578,111 +1698,7 @@ announce_held_node() {
 
 # #### Rarer paths #####################################################################################################
 
-# ==== 4. Service ======================================================================================================
-
-# == swarm/docker.sh
-
-# Prints all Swarm nodes as a JSON array.
-get_swarm_nodes() {
-  local listing
-  local -a ids
-  listing=$(docker_retry node ls --quiet)
-  mapfile -t ids <<<"${listing}"
-  docker_retry node inspect "${ids[@]}"
-}
-
 # ==== 8. Swarm ========================================================================================================
-
-# == force-new-cluster.sh
-
-require_no_other_recovery_in_swarm() {
-  local own_node recoveries
-  own_node=$(get_docker_info .Swarm.NodeID)
-  recoveries=$(get_swarm_nodes | jq -r --arg own "${own_node}" '.[] | select(.ID != $own and .Status.State != "down")
-    | "\(.Spec.Labels["plan.recovery"] | strings) on node \(.ID)"')
-  if [[ -n "${recoveries}" ]]; then
-    die 78 "another host of this Swarm is being recovered: ${recoveries}" \
-      'finish the recovery on that host; if it is already over: docker node update --label-rm plan.recovery NODE'
-  fi
-}
-
-# Prints the options that make "docker swarm init --force-new-cluster" keep the Swarm's network settings, on one line.
-list_force_new_cluster_options() {
-  local docker_root="$1"
-  local address interface
-  address=$(get_docker_info .Swarm.NodeAddr)
-  if [[ -z "${address}" ]]; then address=$(get_advertise_address); fi
-  interface=$(get_address_behind_nat "${address}")
-  {
-    jq_force_new_cluster_addresses -r --arg address "${address}" --arg interface "${interface}" \
-      "${docker_root}/swarm/docker-state.json"
-    get_swarm_setting '{dataPathPort, addressPools, subnetSize}' | jq_swarm_init_options -r # Docker keeps the rest
-  } | paste -sd ' '
-}
-
-# Makes this machine the Swarm's only manager. `option_list` is the output of list_force_new_cluster_options.
-force_new_swarm_cluster() {
-  local docker_root="$1" option_list="$2"
-  local is_forced='yes'
-  local -a settings
-  read -ra settings <<<"${option_list}"
-  # When: the Swarm has other nodes that may have survived
-  if ((${#CLIENTS[@]} > 0 || ${#SERVERS[@]} > 3)); then mute_gossip; fi
-  close_manager_connections "${docker_root}"
-  # The command is not retried: even after a timeout it may still take effect, and a second run would restart the
-  # containers again.
-  # Irreversible: docker swarm init --force-new-cluster ... (keeps its addresses, and restarts every container on ${HOST})
-  if ! run docker_once swarm init --force-new-cluster "${settings[@]}"; then
-    warn "could not force a new Swarm cluster: $(<"${SCRATCH}/output")"
-    is_forced='no'
-  fi
-  poll_until "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader \
-    || die_timed_out "timed out after $((DEADLINE_SWARM * WAIT_FACTOR)) s waiting for a Swarm leader" \
-      "make sure that ${docker_root} has room, \
-systemctl restart docker, then run this script again. The last resort is a new Swarm: docker swarm leave --force"
-  load_docker_info
-  # When: the Swarm has other nodes that may have survived
-  unmute_gossip
-  # If --force-new-cluster has failed, another host may be the Swarm's leader, and somebody may be recovering there.
-  # Exit in that case, because this script would go on to stop that host's Control Plane.
-  if [[ "${is_forced}" == 'no' ]]; then require_no_other_recovery_in_swarm; fi
-}
-
-# Kills the connections to the Swarm's manager port. Otherwise Docker would wait 8 s for the lost Swarm nodes to
-# disconnect. The surviving nodes reconnect. A failure is ignored: this only saves time, and some kernels cannot do it.
-close_manager_connections() {
-  local docker_root="$1"
-  local port
-  port=$(jq -r '.ListenAddr // "" | (capture(":(?<port>[1-9][0-9]*)$").port // 2377)' \
-    "${docker_root}/swarm/docker-state.json")
-  # Change: ss --kill --tcp state established ... (connections to the Swarm's manager port)
-  run ss --kill --tcp state established "sport = :${port}" || true
-}
-
-# Prints the IP address for Docker to advertise, because Docker accepts no host name. This host's name may resolve only
-# to loopback, as on Debian. In that case, prints the local address from which this machine reaches a server.
-get_advertise_address() {
-  local address ip_addresses ip_address
-  for address in "${ADDRESS}" "${SERVER_ADDRESSES[@]}"; do
-    ip_addresses=$(get_ip_addresses "${address}")
-    for ip_address in ${ip_addresses}; do
-      if [[ "${ip_address}" == 127.* && "${ip_address}" != "${ADDRESS}" ]]; then continue; fi
-      if [[ "${address}" == "${ADDRESS}" ]]; then
-        echo "${ip_address}"
-      else
-        get_source_address "${ip_address}"
-      fi
-      return
-    done
-  done
-  die 78 "${ADDRESS} resolves to no routable address" 'correct /etc/hosts, then run this script again'
-}
-
-# Prints the local IP address that this machine uses to reach the given IP address.
-get_source_address() {
-  local ip_address="$1"
-  ip -o route get "${ip_address}" | sed -n 's/.* src \([^ ]*\).*/\1/p'
-}
 
 # == gossip.sh
 # Works around a side effect of "docker swarm init --force-new-cluster", which can cut this host's databases off from
@@ -2691,25 +1707,6 @@ get_source_address() {
 # That command restarts Docker's network agent, which announces over Swarm's gossip protocol that it is leaving.
 # After that announcement, the other Swarm nodes try to reconnect only once a minute. Without it, they try every second.
 # So these functions block the announcement with a temporary routing rule.
-
-# Adds a routing rule that drops Docker's outgoing gossip. The other Swarm nodes then miss this node's announcement that
-# it is leaving, and so reconnect sooner. A failure is ignored, as it only costs time. A reboot removes the rule.
-mute_gossip() {
-  if ! has_port_routing_rule_support; then return 0; fi
-  EXIT_HOOKS+=(unmute_gossip)
-  if is_gossip_muted; then return 0; fi
-  # Change: ip rule add pref 1 ipproto udp sport 7946 blackhole (drops Docker's outgoing gossip during --force-new-cluster)
-  if run ip rule add pref 1 ipproto udp sport 7946 blackhole; then HAS_MUTED_GOSSIP='yes'; fi
-}
-
-# Succeeds if the kernel supports routing rules that match a port. Before 4.17, Linux ignores a rule's protocol and
-# port, and would drop every packet.
-has_port_routing_rule_support() {
-  local release
-  release=$(uname -r) || abort
-  [[ "${release}" =~ ^([0-9]+)\.([0-9]+) ]] || return
-  ((BASH_REMATCH[1] > 4 || (BASH_REMATCH[1] == 4 && BASH_REMATCH[2] >= 17)))
-}
 
 # Removes the routing rule that mute_gossip has added, so that Docker's gossip reaches the other Swarm nodes again.
 unmute_gossip() {
@@ -2726,57 +1723,6 @@ is_gossip_muted() {
   if [[ "${HAS_MUTED_GOSSIP:-}" == 'yes' ]]; then return 0; fi
   rules=$(get_output_allowing_failure 'dump terminated|not supported|does not take any arguments' ip rule list pref 1) || abort
   [[ "${rules}" == *7946*blackhole* ]]
-}
-
-# == settings.sh
-
-# Prints one value from SWARM_SETTINGS, selected by a jq filter.
-get_swarm_setting() {
-  local filter="$1"
-  jq -r "${filter} // empty" <<<"${SWARM_SETTINGS}"
-}
-
-# If this machine is behind NAT, prints the local address that corresponds to the given public address. Docker must be
-# told to listen there, because it refuses to choose among several interfaces.
-get_address_behind_nat() {
-  local address="$1"
-  if is_own_address "${address}" && ! has_interface_with_address "${address}"; then get_source_address "${address}"; fi
-}
-
-# == force-new-cluster-addresses.jq
-
-# Prints the options that make "docker swarm init --force-new-cluster" keep the addresses of this Swarm node,
-# one word per line. The input is docker-state.json. If that file has no address to advertise, $address is
-# used. If $interface is set, it replaces the listen address 0.0.0.0.
-jq_force_new_cluster_addresses() {
-  jq '
-    if $interface == "" then . else .ListenAddr |= (. // "0.0.0.0:2377" | sub("^0\\.0\\.0\\.0"; $interface)) end
-    | with_entries(select(.value | IN("", "0.0.0.0:2377") | not))
-    | {
-      "--advertise-addr": (.AdvertiseAddr // .LocalAddr // $address),
-      "--listen-addr": .ListenAddr,
-      "--data-path-addr": .DataPathAddr
-    }
-    | to_entries[] | select(.value) | .key, .value' "$@"
-}
-
-# == swarm-init-options.jq
-
-# Converts the settings of a Swarm to options for "docker swarm init", one word per line. Only cluster-wide
-# settings are included, and only if they differ from the default.
-jq_swarm_init_options() {
-  jq '
-    def option($name; $default): values | select(. != $default) | $name, .;
-    def format_nanoseconds: values | "\(. / 1e6 | floor)ms";
-
-    (.dataPathPort | option("--data-path-port"; 4789)),
-    (select(.addressPools[0] and (.addressPools != ["10.0.0.0/8"] or (.subnetSize // 24) != 24))
-      | (.addressPools[] | "--default-addr-pool", .), "--default-addr-pool-mask-length", .subnetSize // 24),
-    (.taskHistoryLimit | option("--task-history-limit"; 5)),
-    (.heartbeat | format_nanoseconds | option("--dispatcher-heartbeat"; "5000ms")),
-    (.certificateExpiry | format_nanoseconds | option("--cert-expiry"; "7776000000ms")),
-    (.snapshotInterval | option("--snapshot-interval"; 10000)),
-    (.maxSnapshots | option("--max-snapshots"; 0))' "$@"
 }
 
 # #### Helpers #########################################################################################################
@@ -2856,44 +1802,6 @@ has_any_file() {
   return 1
 }
 
-# Exits unless the etcd data and credentials are writable, and contain no symlink or mount point.
-# A recovery moves the old data out of the way by renaming it, which is atomic only within one writable file system.
-require_movable_etcd_data() {
-  local path blockers
-  local -a renamed=(etcd certificates generated.config.json)
-  blockers=$(
-    for path in "${renamed[@]}"; do
-      if [[ -e "${path}" || -L "${path}" ]]; then find "${path}" -ignore_readdir_race -type l; fi
-    done
-    if [[ -L plan-recovery ]]; then echo plan-recovery; fi
-    get_mounts_blocking_rename
-  )
-  if [[ -n "${blockers}" ]]; then
-    die 78 "${DATA_DIR} has a symlink or mount point at: ${blockers}" \
-      'replace each of those paths with a real directory or file that has the same data'
-  fi
-  for path in . "${renamed[@]}"; do
-    if [[ -e "${path}" && ! -w "${path}" ]]; then
-      die 78 "${DATA_DIR}/${path} is read-only" 'make it writable; findmnt and lsattr show why it is read-only'
-    fi
-  done
-}
-
-# Prints the mount points that would prevent renaming the etcd data or the credentials. Other mount points in the data
-# directory are allowed, because databases and backups may have their own disks.
-get_mounts_blocking_rename() {
-  local escaped mount_point
-  while read -r _ _ _ _ escaped _; do
-    printf -v mount_point '%b' "${escaped//\\/\\0}" # the kernel writes a space as \040
-    case "${mount_point#"${PWD}/"}" in
-      etcd | etcd/* | certificates | certificates/* | generated.config.json | plan-recovery)
-        printf '%s\n' "${mount_point#"${PWD}/"}"
-        ;;
-      *) ;;
-    esac
-  done </proc/self/mountinfo
-}
-
 # Writes standard input to a file, which appears complete or not at all, even across a power cut.
 write_file() {
   local path="$1"
@@ -2903,12 +1811,15 @@ write_file() {
   flush_to_disk "${path%/*}"
 }
 
-# Succeeds if a Control Plane has written its generated.config.json into a data directory. A file with only {} does not
-# count: the scripts write that placeholder when they reset a host for a new join.
-has_generated_config() {
-  local directory="$1"
-  local file="${directory}/generated.config.json"
-  [[ -e "${file}" ]] && ! has_match -axF '{}' -- "${file}"
+# Appends a line to a file, and flushes it to disk. Unlike write_file, this usually works on a full disk, because it
+# needs no new block. If a power cut has torn the file's last line, that line is ended first.
+append_line() {
+  local path="$1" line="$2"
+  local -a lines=($'\n')
+  if [[ -s "${path}" ]]; then mapfile lines <"${path}"; fi
+  if [[ "${lines[-1]}" != *$'\n' ]]; then line=$'\n'"${line}"; fi
+  tee -a -- "${path}" <<<"${line}" >/dev/null
+  flush_to_disk "${path}" "${path%/*}"
 }
 
 # == effects.sh
@@ -3047,13 +1958,6 @@ exit_after_failed_query() {
     "run this script again${option}, to finish what is left: ${CURRENT_STEP:-the preflight checks and all steps}"
 }
 
-# Runs jq with these arguments, and succeeds unless the result is false or null. Aborts if jq fails or prints nothing.
-is_true() {
-  local answer
-  answer=$(jq -c "$@") && [[ -n "${answer}" ]] || abort
-  [[ "${answer}" != 'false' && "${answer}" != 'null' ]]
-}
-
 # Runs grep with these arguments, and succeeds if a line matches. Aborts if grep itself fails.
 has_match() {
   grep -q "$@" && return 0
@@ -3112,16 +2016,6 @@ report_if_malfunction() {
   has_valid_answer "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
 }
 
-# Runs a command as a yes/no check, and returns 0 for yes and 1 for no. The first argument is a regular expression for
-# the failures that mean no, such as "1 .*not found" (status, then output). Any other failure ends the script.
-is_successful() {
-  local no="$1" command=("${@:2}")
-  local output status=0
-  output=$("${command[@]}" 2>&1) || status=$?
-  report_if_malfunction "${no}" "${command[*]}" "${status}" "${output}" || abort
-  ((status == 0))
-}
-
 # Runs a command and prints its output. Tolerates the failures that match the regex `no`, such as "1 .*not found".
 get_output_allowing_failure() {
   local no="$1" command=("${@:2}")
@@ -3152,16 +2046,8 @@ get_file_attributes() {
   find -L "${files[@]}" -maxdepth 0 -printf "${format}\n"
 }
 
-# Prints the KiB that are available in the file system of a path.
-get_free_space() { measure_file_system %a "$1"; }
-
-# Prints the free or total space of a path's file system, in KiB. The first argument is a `stat -f` format: %a or %b.
-measure_file_system() {
-  local field="$1" path="$2"
-  local answer
-  answer=$(stat -f -c "${field} %S" -- "${path}") || return
-  echo "$((${answer% *} * ${answer#* } / 1024))"
-}
+# Prints the Unix time at which a file was last modified.
+get_modification_time() { get_file_attributes %Ts "$1"; }
 
 # Flushes the contents of files, or the entries of directories, so that they survive a power cut.
 flush_to_disk() { with_timeout 600 sync --data -- "$@"; }
@@ -3314,97 +2200,6 @@ is_ip_address() {
 is_same_ip_version() {
   local first="$1" second="$2"
   if [[ "${first}" == *:* ]]; then [[ "${second}" == *:* ]]; else [[ "${second}" != *:* ]]; fi
-}
-
-# Succeeds if a host name or IP address belongs to one of this machine's network interfaces.
-has_interface_with_address() {
-  local address="$1"
-  local ip_addresses ip_address route
-  ip_addresses=$(get_ip_addresses "${address}") || abort
-  for ip_address in ${ip_addresses}; do
-    route=$(get_route "${ip_address}") || abort
-    if [[ "${route}" == 'local '* ]]; then return 0; fi
-  done
-  return 1
-}
-
-# Prints the route to an IP address, or nothing if there is none. The kernel reports "no route" with several different
-# errors: for a missing route, for each type of blocking route (such as blackhole), and for disabled IPv6.
-get_route() {
-  local ip_address="$1"
-  local route status=0
-  local none='Network is unreachable|No route to host|Invalid argument|Permission denied|not supported|prefix is expected'
-  route=$(ip -o route get "${ip_address}" 2>&1) || status=$?
-  if ((status == 0)); then
-    printf '%s\n' "${route}"
-  elif ((status > 2)) || [[ ! "${route}" =~ ${none} ]]; then
-    report_program_failure "ip route get ${ip_address}" "${status}" "${route}"
-  fi
-}
-
-# Prints a URL with its host replaced by the given address. The scheme and port stay the same.
-get_url_with_address() {
-  local url="$1" address="$2"
-  if [[ "${address}" == *:* ]]; then address="[${address}]"; fi
-  printf '%s\n' "${url%%://*}://${address}:${url##*:}"
-}
-
-# Opens a TCP connection to a URL or HOST:PORT, and prints `open`, `refused` or `silent` (no answer). The timeout does
-# not include the name lookup.
-probe_port() {
-  local endpoint="${1#*://}" seconds="${2:-3}"
-  local ip_addresses ip_address state best='silent'
-  endpoint="${endpoint//[][]/}" # bash connects to ::1, not to [::1]
-  ip_addresses=$(look_up_host "${endpoint%:*}") || return
-  for ip_address in ${ip_addresses}; do
-    state=$(probe_ip_address "${ip_address}" "${endpoint##*:}" "${seconds}") || return
-    if [[ "${state}" != 'silent' ]]; then best="${state}"; fi
-    if [[ "${state}" == 'open' ]]; then break; fi
-  done
-  echo "${best}"
-}
-
-# Connects to a port, and prints `open`, `refused` or `silent` (no answer). If a fault on this machine prevents the
-# attempt, fails instead of printing `silent`. Otherwise a server that has quorum could appear to be down.
-probe_ip_address() {
-  local ip_address="$1" port="$2" seconds="$3"
-  local error status=0
-  # shellcheck disable=SC2016  # expanded by the inner bash
-  error=$(with_timeout "${seconds}" bash -c '</dev/tcp/"$0"/"$1"' "${ip_address}" "${port}" 2>&1) || status=$?
-  if ((status == 0)); then
-    echo open
-  elif ((status == 1)) && [[ "${error}" == *'Connection refused'* ]]; then
-    echo refused
-  elif ((status == 124)) || { ((status == 1)) && is_unreachable_error "${ip_address}" "${error##*: }"; }; then
-    echo silent
-  else
-    printf '%s\n' "${error}" >&2
-    return "${status}"
-  fi
-}
-
-# Succeeds if a connection error means that the address is unreachable. "Cannot assign requested address" counts only
-# for IPv6, where it usually means that IPv6 is disabled here. For IPv4, it means that this machine has no free ports.
-is_unreachable_error() {
-  local address="$1" error="${2,,}"
-  local network='unreachable|no route|is down|timed out|reset|protocol|not supported|invalid argument'
-  local firewall='permission denied|not permitted'
-  [[ "${error}" =~ ${network}|${firewall} ]] || [[ "${error}" == 'cannot assign '* && ! "${address}" =~ ^[0-9.]+$ ]]
-}
-
-# Succeeds if an endpoint accepts a connection. A failure never proves that a host is off.
-is_listening() {
-  local port
-  port=$(probe_port "$@") || abort
-  [[ "${port}" == 'open' ]]
-}
-
-# Prints the endpoints that accept a connection, trying them in parallel. The first argument is the timeout in seconds.
-get_listening_endpoints() { query_each_in_parallel "${*:2}" print_endpoint_if_listening "$1"; }
-
-print_endpoint_if_listening() {
-  local seconds="$1" endpoint="$2"
-  if is_listening "${endpoint}" "${seconds}"; then printf '%s\n' "${endpoint}"; fi
 }
 
 # Calls curl without a proxy or configuration file. The last argument is the URL. A host name is looked up first, so that
@@ -3872,36 +2667,6 @@ require_commands() {
   done
 }
 
-# Exits if a tool is older than the given version. The other arguments are a command that prints the tool's version. If
-# that command prints no version, the check passes.
-require_minimum_version() {
-  local minimum="$1" name="$2"
-  local version
-  version=$(get_tool_version "${@:2}")
-  if [[ -n "${version}" ]] && ! is_successful '^1 .*disorder' sort -V -c <<<"${minimum}"$'\n'"${version}"; then
-    die 69 "${name} ${minimum} or later is required, found: ${version}" "install it in one of these directories: ${PATH}"
-  fi
-}
-
-# Runs a command such as `jq --version`, and prints the version number in its output, or nothing.
-get_tool_version() {
-  local text
-  text=$("$@" 2>/dev/null) || text=''
-  if [[ "${text}" =~ [0-9]+(\.[0-9]+)+ ]]; then echo "${BASH_REMATCH[0]}"; fi
-}
-
-# Exits if jq, openssl or find is unsuitable. GNU's and uutils' find work, but BusyBox's and toybox's lack options.
-require_base_tools() {
-  require_minimum_version 1.6 jq --version
-  require_minimum_version 1.1 openssl version
-  if ! has_support_for_options find / -maxdepth 0 -printf ''; then
-    die 69 'the find command lacks options that this script needs' 'install coreutils (GNU or uutils) and findutils'
-  fi
-}
-
-# Tests whether a program supports the given options, by running it with them. Fails if it reports a usage error.
-has_support_for_options() { is_successful '^[12] .*(unrecognized|unknown|invalid option|bad arg|usage)' "$@"; }
-
 # Exits if a standard program, such as flock or gzip, is BusyBox's version, which lacks options that the scripts use.
 # This check runs first, because BusyBox's errors would otherwise look like a lock conflict or a damaged file.
 require_no_busybox() {
@@ -3936,7 +2701,7 @@ main() {
   record_new_addresses
   apply
   if is_step_of_another_script; then return 0; fi
-  if [[ -d "${RUN_DIR}" ]]; then run touch -- "${RUN_DIR}/${JOB}.${TARGET:-${HOST}}.done"; fi
+  if [[ -d "${RUN_DIR}" ]]; then record_step_once "${JOB}${TARGET:+-${TARGET}}"; fi
   advise "Done. Next: ${NEXT}"
 }
 
@@ -3957,10 +2722,7 @@ step() {
     for line in "${plan[@]}"; do print_dry_run_detail "    ${line}"; done
     if ((${#plan[@]} == 0)); then show_planned_changes "$*"; fi
   else
-    # A title may end in a sentence such as "If a promotion is unfinished, ...". Under recover.sh, hide that sentence.
-    # Its action may not be needed, and the step prints its own message if it is.
-    if is_run_by_recover_sh; then line="${title%%If *}"; else line="${title}"; fi
-    if [[ -n "${line}" ]]; then print_line "${line%. }"; fi
+    print_line "${title}"
     for line in "${plan[@]}"; do info "  ${line}"; done
     CURRENT_STEP="${title}"
     "$@"

@@ -250,9 +250,9 @@ apply() {
   step '8.4 Check how many servers can fail without losing quorum' report_cluster_state
   step '8.4 Record in etcd that every host has passed, so that new servers can join even if a database fails verification' \
     save_recovery_status_to_etcd checked
-  step '8.3 If a promotion is unfinished, start databases/promote.sh to finish it' resume_unfinished_promotions
-  step '8.3 If a running Patroni may not know every etcd member yet, wait until it does' wait_until_members_are_known
-  step '8.3 Verify every database. If a node may have missed commits, start databases/repair.sh' verify_databases
+  step '8.3 Hand any unfinished promotion over to databases/promote.sh' resume_unfinished_promotions
+  step '8.3 Make sure that every running Patroni knows all etcd members' wait_until_members_are_known
+  step '8.3 Verify every database, with databases/repair.sh for any node that may have missed commits' verify_databases
   # Rarely: phase 1 has created a new Swarm
   if [[ -e plan-recovery/new-swarm ]]; then
     step '8.3 Record that the new Swarm has all of its database services' run rm -- plan-recovery/new-swarm
@@ -297,7 +297,7 @@ format_verification_result() {
 # Succeeds if an earlier run has verified the cluster, and no restart or file update is left to do.
 is_verified_without_pending_steps() {
   if ((${#RESTARTS[@]} > 0)) || must_write_corrected_stack; then return 1; fi
-  if ! has_finished_job "${RUN_DIR}" "${JOB}" || is_inventory_update_unsaved; then return 1; fi
+  if ! has_recorded_step "${JOB}" || is_inventory_update_unsaved; then return 1; fi
   [[ -z "${INCIDENT}" ]] || is_cluster_verified "${INCIDENT}" # earlier releases saved no status in etcd
 }
 
@@ -434,7 +434,7 @@ fill_in_variables() {
 # result as a table with one status for each database.
 #
 # Sets: OPTIONS, REPORTS
-# State in $RUN_DIR: failed-before, restarted, started, voters
+# State in $RUN_DIR: failed-before, restarted, voters
 # State in plan-recovery/, on disk or in etcd: accepted, baselines, log, repairs, schemas
 
 # == etcd-members.sh
@@ -452,9 +452,8 @@ fill_in_variables() {
 record_voting_members() {
   local voters
   voters=$(list_voting_members | sort) || die_etcd_unreadable
-  if ! has_marker_file started || are_voters_recorded "${voters}"; then return 0; fi
+  if ! has_recorded_step started || are_voters_recorded "${voters}"; then return 0; fi
   run write_file "${RUN_DIR}/voters" <<<"${voters}"
-  create_marker_file voters
 }
 
 # Waits until every Patroni's cached list of etcd members has expired, so that it knows the new members.
@@ -465,23 +464,6 @@ wait_until_members_are_known() {
   if ((remaining == 0)); then return 0; fi
   info "Waiting ${remaining} s until every Patroni has asked etcd for its new members. The databases keep running. Stop no server meanwhile"
   sleep "${remaining}"
-}
-
-# ==== 5. State ========================================================================================================
-# What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
-# own directory, $RUN_DIR. Phase 1 stores the restore plan there, and each job leaves a file when it has finished.
-#
-# Sets: ETCDCTL_ENDPOINTS, RECOVERY_ID, RUN_DIR
-# State in $RUN_DIR: restore-plan.json
-# State in plan-recovery/, on disk or in etcd: incident
-
-# == run-directory.sh
-# Each recovery has a directory on each host, RUN_DIR. These functions choose it, and record progress in it.
-
-create_marker_file() {
-  local name="$1"
-  run touch -- "${RUN_DIR}/${name}"
-  run flush_to_disk "${RUN_DIR}"
 }
 
 # ==== 8. Swarm ========================================================================================================
@@ -510,7 +492,7 @@ restart_hosts() {
   require_healthy_voters
   run mkdir -p -- "${RUN_DIR}"
   for host in "$@"; do
-    create_marker_file "restarting.${host}" # so that an interrupted run resumes with this host, not with the next
+    touch_recovery_file "restarting.${host}" # so that an interrupted run resumes with this host, not with the next
     # Change: docker service update --force ... ${SERVICE_OF[host]} (restarts it, and removes its start guard)
     update_and_unblock_service "${SERVICE_OF["${host}"]}" --force
   done
@@ -544,6 +526,24 @@ probe_new_task() {
   else
     docker_once inspect --format '{{.Status.State}}' "${task}" 2>/dev/null | grep .
   fi
+}
+
+# ==== 5. State ========================================================================================================
+# What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
+# own directory, $RUN_DIR. The restore plan there says what to do, and the record of steps says what has been done.
+#
+# Sets: ETCDCTL_ENDPOINTS, RECORDED, RECOVERY_ID, RUN_DIR
+# State in $RUN_DIR: before, current, restore-plan.json, steps, undone
+# State in plan-recovery/, on disk or in etcd: incident
+
+# == run-directory.sh
+# Each recovery has a directory on each host, RUN_DIR. These functions choose it and create it.
+
+# Creates an empty file in RUN_DIR, or updates its time. Verification compares such times to a fraction of a second.
+touch_recovery_file() {
+  local name="$1"
+  run touch -- "${RUN_DIR}/${name}"
+  run flush_to_disk "${RUN_DIR}"
 }
 
 # ==== 4. Service ======================================================================================================
@@ -737,8 +737,8 @@ inspect_databases() {
   voters=$(list_voting_members) || die_etcd_unreadable
   unknown_for=$(get_seconds_until_members_are_known "${voters}" "${records}")
   restart=$(describe_how_to_restart_instance INSTANCE)
-  if has_marker_file failed-before; then failed=$(<"${RUN_DIR}/failed-before"); fi
-  if has_marker_file from-backup; then source='backup'; fi
+  if has_recovery_file failed-before; then failed=$(<"${RUN_DIR}/failed-before"); fi
+  if has_recorded_step from-backup; then source='backup'; fi
   cache_instance_credentials "${records}"
   context=$(jq_build_context -c --arg purpose "${purpose}" --arg host "${HOST}" --arg data_dir "${DATA_DIR}" \
     --arg voters "${voters}" --arg restart "${restart}" --arg source "${source}" \
@@ -777,7 +777,7 @@ run_verification_actions() {
         run etcdctl_timed del "plan-recovery/repairs/${argument}"
         ;;
       approve)
-        # Rarely: --approve is given
+        # Rarely: --approve
         accept_schema_differences "${database}" "${argument}"
         ;;
       restart)
@@ -894,6 +894,7 @@ diagnose_unresponsive_instances() {
 # Reads what the API, etcd and Postgres say about each database, and stops and starts its instances. A restored etcd
 # may be out of date, so evidence about the data itself comes from Postgres.
 #
+# State in $RUN_DIR: source
 # State in plan-recovery/, on disk or in etcd: incident, inventory.json, restore
 
 # == postgres.sh
@@ -1331,9 +1332,8 @@ require_hairpin_nat() {
 
 # == run-directory.sh
 
-# Succeeds if the named marker file exists in RUN_DIR. Each marker file records one fact. To learn how far a recovery
-# has come, use get_recovery_state instead.
-has_marker_file() {
+# Succeeds if the named file exists in RUN_DIR. To learn how far a recovery has come, use get_recovery_state instead.
+has_recovery_file() {
   local name="$1"
   [[ -e "${RUN_DIR}/${name}" ]]
 }
@@ -1810,9 +1810,9 @@ etcd_http_request() {
 
 # Asks the etcd member at a client URL whether it has a leader. Prints yes, no, or silent if there is no usable answer.
 probe_etcd_has_leader() {
-  local client_url="$1"
+  local client_url="$1" seconds="${2:-2}"
   local health
-  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") \
+  health=$(etcd_http_request "${seconds}" "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") \
     || is_http_or_network_error || return
   case "${health}" in
     *'"health":"true"'*) echo yes ;;
@@ -1824,24 +1824,24 @@ probe_etcd_has_leader() {
 # Prints the voting members that an etcd member knows of, separated by commas. This asks the peer port, which answers
 # even without a leader.
 get_known_voters() {
-  local peer_url="$1"
-  etcd_http_request 5 --http1.1 "${peer_url}/members" \
+  local peer_url="$1" seconds="${2:-5}"
+  etcd_http_request "${seconds}" --http1.1 "${peer_url}/members" \
     | jq -ner 'input | map(select(.isLearner | not) | .name // "" | sub("^$"; "(unstarted)"))
         | select(length > 0) | join(",")' 2>/dev/null
 }
 
 # Prints an etcd member's current revision, read from its /metrics endpoint.
 get_revision_from_metrics() {
-  local client_url="$1"
-  etcd_http_request 5 "${client_url}/metrics" \
+  local client_url="$1" seconds="${2:-5}"
+  etcd_http_request "${seconds}" "${client_url}/metrics" \
     | awk '$1 == "etcd_debugging_mvcc_current_revision" { printf "%.0f\n", $2; found = 1 } END { exit !found }'
 }
 
 # Prints an etcd member's revision, read from its peer port. This works even if the member has had no leader since it
 # started. Its client port does not answer in that state.
 get_revision_from_peer_port() {
-  local peer_url="$1"
-  etcd_http_request "${DEADLINE_ETCD}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
+  local peer_url="$1" seconds="${2:-${DEADLINE_ETCD}}"
+  etcd_http_request "${seconds}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
     | jq -ne 'input.header.revision | numbers' 2>/dev/null
 }
 
@@ -1871,22 +1871,34 @@ probe_server() {
   echo unreachable
 }
 
-# Does the work of probe_server for one address with an open port: prints the server's state, such as `serving`.
+# Does the work of probe_server for one address with an open port. If etcd has not said whether it has a leader, the API
+# is asked too, because it serves only with quorum.
 probe_server_at_urls() {
   local api_url="$1" client_url="$2" peer_url="$3"
-  local has_leader api_state='silent' voters revision
-  has_leader=$(probe_etcd_has_leader "${client_url}") || return
-  if [[ "${has_leader}" == 'silent' ]]; then api_state=$(probe_api "${api_url}" 2) || return; fi
+  local state api_state='silent'
+  state=$(probe_etcd_member "${client_url}" "${peer_url}") || return
+  if [[ "${state}" == 'unknown' || "${state}" == *' silent' ]]; then api_state=$(probe_api "${api_url}" 2) || return; fi
+  case "${api_state}:${state}" in
+    serving:* | uninitialized:unknown) echo "${api_state}" ;;
+    *) echo "${state}" ;;
+  esac
+}
 
-  if [[ "${has_leader}" == 'yes' || "${api_state}" == 'serving' ]]; then
+# Prints the state of one etcd member: `serving`, `running ...` or `unknown`, as described for probe_server. Every script
+# of a recovery, and triage.sh, judges a member with this probe. `seconds` optionally limits each request.
+probe_etcd_member() {
+  local client_url="$1" peer_url="$2" seconds="${3:-}"
+  local has_leader voters revision
+  has_leader=$(probe_etcd_has_leader "${client_url}" "${seconds}") || return
+  if [[ "${has_leader}" == 'yes' ]]; then
     echo serving
-  elif voters=$(get_known_voters "${peer_url}"); then
-    if [[ "${has_leader}" == 'silent' ]] || ! revision=$(get_revision_from_metrics "${client_url}"); then
-      revision=$(retry_once get_revision_from_peer_port "${peer_url}") || revision='unknown'
+  elif voters=$(get_known_voters "${peer_url}" "${seconds}"); then
+    if [[ "${has_leader}" == 'silent' ]] || ! revision=$(get_revision_from_metrics "${client_url}" "${seconds}"); then
+      revision=$(retry_once get_revision_from_peer_port "${peer_url}" "${seconds}") || revision='unknown'
     fi
     echo "running ${revision} ${voters} ${has_leader}"
   else
-    echo "${api_state/silent/unknown}"
+    echo unknown
   fi
 }
 
@@ -2204,7 +2216,8 @@ docker_retry() {
       info "Retrying docker ${*:1:2} for up to $((limit * ${WAIT_FACTOR:-1})) s: ${error:-no answer}"
     fi
     reported='yes'
-    sleep 3
+    # "Out of sequence" only means that the Swarm has changed the same object at that moment, which soon passes.
+    if [[ "${error}" == *'update out of sequence'* ]]; then sleep 0.2; else sleep 3; fi
     wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" 'run systemctl restart docker here' \
       'done|repeatable' probe_docker_command_effect "${spec_before}" "$@"
     if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
@@ -2322,29 +2335,9 @@ probe_overlay_networking() {
 # ==== 5. State ========================================================================================================
 
 # == progress.sh
-# Works out how far a recovery has come on this host, from the marker files in the recovery's directory.
-# A stage leaves several marker files, and any one of them is enough. Deleting one by accident therefore does not make a
-# script repeat the stage. The file names that earlier releases used count too.
-
-# Succeeds if a recovery's directory shows that any of the given jobs (scripts, like `verify`) finished for this host.
-has_finished_job() {
-  local directory="$1" job
-  for job in "${@:2}"; do
-    if has_finished_job_for "${HOST}" "${directory}" "${job}"; then return 0; fi
-  done
-  return 1
-}
-
-# Succeeds if a job (a kind of script) has finished for the given host, and so has left the file JOB.HOST.done. Earlier
-# releases named that file after the script, as in 05-remove-host-2-on-host-1.sh.done.
-has_finished_job_for() {
-  local host="$1" directory="$2" job="$3"
-  local script="${job#client-}"
-  if [[ "${job}" == 'clients' ]]; then script='start-clients'; fi
-  if [[ "${host}" != "${HOST}" ]]; then script+="-${host}"; fi
-  has_any_file "${directory}/${job}.${host}.done" \
-    "${directory}"/{,[0-9][0-9]{,[0-9]{,[0-9]}}-}"${script}-on-${HOST}.sh.done"
-}
+# Works out how far a recovery has come on this host, from its record of finished steps.
+# Two facts count even if the record lacks them: the original data has been set aside, and the start guard is open. A
+# power cut can come between a change and its line in the record, and the record may have been deleted by accident.
 
 # Prints the state of the recovery in a directory. The state is normally the furthest stage that the recovery has
 # reached (see get_recovery_stage). These special states take precedence:
@@ -2353,17 +2346,19 @@ has_finished_job_for() {
 #   rolling-back    a rollback has begun
 #   rolled-back     the rollback has finished
 get_recovery_state() {
-  local directory="$1"
-  if [[ -e "${directory}/quorum-intact" ]]; then
+  local RUN_DIR="$1"
+  local -A RECORDED
+  load_step_record || return
+  if [[ -n "${RECORDED['quorum-intact']:-}" ]]; then
     echo quorum-intact
-  elif [[ -e "${directory}/superseded" ]]; then
+  elif [[ -n "${RECORDED[superseded]:-}" ]]; then
     echo superseded
-  elif has_finished_job "${directory}" undo || [[ "${directory##*/}" == *.undone* ]]; then
+  elif [[ -n "${RECORDED[undo]:-}" || "${RUN_DIR##*/}" == *.undone* ]]; then
     echo rolled-back
-  elif [[ -e "${directory}/undone" ]]; then
+  elif [[ -e "${RUN_DIR}/undone" ]]; then
     echo rolling-back
   else
-    get_recovery_stage "${directory}"
+    get_recovery_stage "${RUN_DIR}"
   fi
 }
 
@@ -2372,20 +2367,21 @@ get_recovery_state() {
 #   on the recovery host   none, begun, restored, started (the restored cluster may have accepted writes), finished
 #   on any other host      none, begun, cleared (the host has set its old etcd data aside), rejoined
 get_recovery_stage() {
-  local directory="$1"
-  if has_finished_job "${directory}" verify || [[ -e "${directory}/closed" ]]; then
+  local RUN_DIR="$1"
+  local -A RECORDED
+  load_step_record || return
+  if [[ -n "${RECORDED[verify]:-}" ]]; then
     echo finished
-  elif [[ -e "${directory}/started" ]] || has_finished_job "${directory}" start \
-    || has_allowed_restored_etcd_start "${directory}"; then
+  elif [[ -n "${RECORDED[started]:-}${RECORDED[start]:-}" ]] || has_allowed_restored_etcd_start "${RUN_DIR}"; then
     echo started
-  elif has_finished_job "${directory}" reattach join client-clear client-restart \
-    || [[ -e "${directory}/returned" ]]; then
+  elif [[ -n "${RECORDED[reattach]:-}${RECORDED[join]:-}" ]] \
+    || [[ -n "${RECORDED['client-clear']:-}${RECORDED['client-restart']:-}" ]]; then
     echo rejoined
-  elif [[ -e "${directory}/cleared" ]]; then
+  elif [[ -n "${RECORDED[cleared]:-}" ]]; then
     echo cleared
-  elif [[ -e "${directory}/before/etcd" ]] || has_finished_job "${directory}" restore rewrite; then
+  elif [[ -n "${RECORDED[restore]:-}${RECORDED[rewrite]:-}" || -e "${RUN_DIR}/before/etcd" ]]; then
     echo restored
-  elif has_any_file "${directory}"/{id,before} || has_finished_job "${directory}" prepare; then
+  elif [[ -n "${RECORDED[prepare]:-}" ]] || has_any_file "${RUN_DIR}"/{id,before}; then
     echo begun
   else
     echo none
@@ -2394,7 +2390,7 @@ get_recovery_stage() {
 
 # Succeeds if this is the recovery host, and phase 4 has allowed its Control Plane to start. Two things must exist:
 #   joined/RECOVERY_ID   the directory that the start guard requires. Phase 4 creates it, but so does a rejoining host
-#   source               a marker file that only the recovery host has
+#   source               a file that only the recovery host has
 has_allowed_restored_etcd_start() {
   local directory="$1"
   [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
@@ -2415,6 +2411,72 @@ has_recovery_stage() {
 }
 
 has_started_restored_cluster() { has_recovery_stage started finished; }
+
+# == steps.sh
+# The record of finished steps: the file `steps` in a recovery's directory. It lets an interrupted script continue.
+# Each line is `STEP TIME [RESULT]`, or `STEP forgotten` if the step has to run again. A later line replaces an earlier
+# one. A script that finishes is recorded under the name of its job, such as `restore`.
+
+# Adds a step to the record, with an optional result.
+record_step() {
+  local name="$1" result="${2:-}"
+  local now
+  now=$(date +%s)
+  run append_line "${RUN_DIR}/steps" "${name} ${now}${result:+ ${result}}"
+}
+
+# Adds a step to the record, unless it is there already.
+record_step_once() {
+  local name="$1"
+  if ! has_recorded_step "${name}"; then record_step "${name}"; fi
+}
+
+# Succeeds if the record has the given step.
+has_recorded_step() {
+  local name="$1"
+  local -A RECORDED
+  load_step_record || abort
+  [[ -n "${RECORDED["${name}"]:-}" ]]
+}
+
+# Prints when a step was recorded, in seconds since 1970. Prints 0 if the record does not have the step.
+get_step_time() {
+  local name="$1"
+  local entry
+  local -A RECORDED
+  load_step_record || return
+  entry="${RECORDED["${name}"]:-0}"
+  echo "${entry%% *}"
+}
+
+# Reads the record in RUN_DIR into RECORDED, which maps each step to `TIME [RESULT]`. The caller declares that array.
+load_step_record() {
+  local name entry
+  RECORDED=()
+  load_steps_of_earlier_release || return
+  if [[ ! -e "${RUN_DIR}/steps" ]]; then return 0; fi
+  while read -r name entry; do
+    case "${entry}" in
+      '') ;; # a power cut has torn this line
+      [0-9]*) RECORDED["${name}"]="${entry}" ;;
+      *) RECORDED["${name}"]='' ;;
+    esac
+  done <"${RUN_DIR}/steps"
+}
+
+# Earlier releases left one file for each step, such as 05-remove-host-2-on-host-1.sh.done. Adds those steps to RECORDED.
+load_steps_of_earlier_release() {
+  local file name
+  local -A renamed=([clear]='client-clear' [restart]='client-restart' ['start-clients']='clients' [returned]='reattach'
+    [closed]='verify')
+  for file in "${RUN_DIR}"/{*.sh.done,started,cleared,joining,returned,closed,superseded,quorum-intact} \
+    "${RUN_DIR}"/{new-machine,new-node,deploying,from-backup}; do
+    if [[ ! -e "${file}" ]]; then continue; fi
+    name="${file##*/}"
+    if [[ "${name}" =~ ^([0-9]+-)?(.+)-on-"${HOST:-}"\.sh\.done$ ]]; then name="${BASH_REMATCH[2]}"; fi
+    RECORDED["${renamed["${name}"]:-${name}}"]=$(get_modification_time "${file}") || return
+  done
+}
 
 # ==== 8. Swarm ========================================================================================================
 
@@ -2439,9 +2501,9 @@ select_hosts_to_restart() {
   for host in "${candidates[@]}"; do
     if ! is_registered "${host}"; then continue; fi
     saved_delay=$(get_saved_restart_delay "${SERVICE_OF["${host}"]}")
-    if [[ -n "${saved_delay}" ]] || has_marker_file "restarting.${host}"; then
+    if [[ -n "${saved_delay}" ]] || has_recovery_file "restarting.${host}"; then
       RESTARTS+=("${host}")
-    elif ! has_marker_file started || has_marker_file "restarted.${host}"; then
+    elif ! has_recorded_step started || has_recovery_file "restarted.${host}"; then
       continue
     elif [[ "${policy}" == 'all-at-once' ]] \
       || { [[ "${policy}:${host}" == "rolling:${HOST}" ]] && is_any_restart_planned_or_done; }; then
@@ -2590,7 +2652,7 @@ warn_about_outdated_stack_file() {
   fi
   if [[ -f "${file}" ]]; then pin_files+=("${file}"); fi
   while read -r name node; do
-    if has_marker_file pins && ! has_match -F -- "${node}" "${pin_files[@]}"; then
+    if has_recovery_file pins && ! has_match -F -- "${node}" "${pin_files[@]}"; then
       remind "before the next deploy, pin service ${name} to node.id==${node} in your stack file, or the deploy will stop that service"
       is_outdated='yes'
     fi
@@ -2650,7 +2712,7 @@ report_image_changes() {
 # Succeeds if record_voting_members has saved exactly these voting members of etcd.
 are_voters_recorded() {
   local voters="$1"
-  has_marker_file voters && has_same_items "$(<"${RUN_DIR}/voters")" "${voters}"
+  has_recovery_file voters && has_same_items "$(<"${RUN_DIR}/voters")" "${voters}"
 }
 
 # Prints how many seconds are left until Patroni's outdated list of etcd members expires, or 0 if that list is no risk.
@@ -2680,8 +2742,8 @@ may_patroni_lack_members() {
   local host
   local -a members
   mapfile -t members <<<"${voters}"
-  if [[ "${HOST}" != "${RECOVERY_HOST}" ]] || ! has_marker_file started || ((${#members[@]} < 3)); then return 1; fi
-  if ! has_marker_file voters && is_recovery_in_state finished; then return 1; fi # finished by an earlier release
+  if [[ "${HOST}" != "${RECOVERY_HOST}" ]] || ! has_recorded_step started || ((${#members[@]} < 3)); then return 1; fi
+  if ! has_recovery_file voters && is_recovery_in_state finished; then return 1; fi # finished by an earlier release
   if ! are_voters_recorded "${voters}"; then return 0; fi
   if ((${#members[@]} < 5)); then members=("${HOST}"); fi
   for host in "${members[@]%% *}"; do
@@ -2826,9 +2888,10 @@ is_inventory_update_unsaved() {
 # after the last restart.
 get_seconds_until_leases_expire() {
   local records="$1"
-  local ttl marker modified now age restarted=0 margin=2
+  local ttl marker modified now age restarted margin=2
   ttl=$(jq '[.patroni | to_entries[] | select(.key | endswith("/config")) | .value.ttl // 30] | max // 0' <<<"${records}")
-  for marker in "${RUN_DIR}/started" "${RUN_DIR}"/restarted.*; do
+  restarted=$(get_step_time started)
+  for marker in "${RUN_DIR}"/restarted.*; do
     if [[ ! -e "${marker}" ]]; then continue; fi
     modified=$(date -r "${marker}" +%s)
     if ((modified > restarted)); then restarted="${modified}"; fi
@@ -3381,7 +3444,7 @@ get_incident_age() {
 # recoveries were attempted in the 24 hours before, the earliest attempt counts.
 get_incident_start() {
   local current first file began
-  if has_marker_file id; then
+  if has_recovery_file id; then
     current=$(get_modification_time "${RUN_DIR}/id") || return
   else
     current=$(date +%s) || return
@@ -3660,11 +3723,11 @@ jq_merge_answers() {
 compare_node_metadata_and_schemas() {
   local database="$1" bulk="$2"
   local drift differences id
-  drift=$(jq_find_metadata_drift -c <<<"${bulk}") && differences=$(jq_compare_schemas -r <<<"${bulk}") || return
+  drift=$(jq_find_metadata_drift -c <<<"${bulk}") && differences=$(jq_compare_schemas -c <<<"${bulk}") || return
   echo "{\"drift\": ${drift}}"
   if [[ -z "${differences}" ]]; then return 0; fi
   id=$(get_approval_id "${database}" "${differences}") || return
-  jq -Rsc --arg id "${id}" '{schema_differences: (. / "\n")[:-1], schema_id: $id}' <<<"${differences}"
+  jq -sc --arg id "${id}" '{schema_differences: ., schema_id: $id}' <<<"${differences}"
 }
 
 # ==== 10. Databases ===================================================================================================
@@ -3843,23 +3906,22 @@ jq_find_metadata_drift() {
 
 # == compare-schemas.jq
 
-# Prints a sentence for each difference between the schemas of a database's nodes. The input's `schemas` is
-# an array of {node, schema, local}. `local` lists a node's unreplicated tables. They are skipped here,
-# because find-metadata-drift.jq already reports them.
-# Do not reword the sentences: when the operator approves a difference, its sentence is stored in etcd.
+# Prints each difference between the schemas of a database's nodes, as {object, part, variants}. A variant is
+# {value, nodes}, with a null value if those nodes lack the object or part. The input's `schemas` is an array
+# of {node, schema, local}. `local` lists a node's unreplicated tables. They are skipped here, because
+# find-metadata-drift.jq already reports them.
 jq_compare_schemas() {
   jq '
-    def describe($subject): group_by(.value) | select(length > 1)
-      | "\($subject) is " + (map("\(.[0].value // "missing") on \(map(.node) | join(" and "))") | join(", but "));
+    def difference($object; $part): group_by(.value) | select(length > 1)
+      | {$object, $part, variants: map({value: .[0].value, nodes: map(.node)})};
 
     .schemas | INDEX(.[].local[]; .) as $local
     | select(.[0].schema as $first | any(.schema != $first))
     | ([.[].schema | keys[]] | unique[] | select($local[.] | not)) as $object
     | map({node, value: .schema[$object]})
     | if map(.value) | unique | length == 1 then empty
-      elif any(.value == null) then map(.value |= if . then "present" else null end) | describe($object)
-      else ([.[].value | keys[]] | unique[]) as $part | map(.value |= .[$part])
-        | describe(if $part == "" then $object else "the \($part) of \($object)" end) end' "$@"
+      elif any(.value == null) then map(.value |= if . then "present" else null end) | difference($object; "")
+      else ([.[].value | keys[]] | unique[]) as $part | map(.value |= .[$part]) | difference($object; $part) end' "$@"
 }
 
 # == approvals.sh
@@ -3964,6 +4026,10 @@ jq_assess_database() {
       (.nodes[] | select(.replayed) | "\(.node) may have applied transactions twice"),
       (select(.notes != "" and .notes != .verdict.notes) | "a saved warning says that rows may be missing"),
       (select(.verdict.is_unfinished) | "the last comparison is unfinished");
+    # Turns a difference from compare-schemas.jq into a sentence for the operator. No code depends on the wording.
+    def describe_difference:
+      (if .part == "" then .object else "the \(.part) of \(.object)" end) + " is "
+      + (.variants | map("\(.value // "missing") on \(.nodes | join(" and "))") | join(", but "));
 
     # Returns a finding with the text "cause: remedy" if the condition holds, or else nothing.
     def rule($rule; $status; condition; cause; remedy):
@@ -4208,15 +4274,24 @@ jq_assess_database() {
       rule("repair-note"; "repair"; $notes != []; "when you have dealt with the warnings above (see Repairing a node in databases.md), "
         + "delete \(.run.data_dir)/plan-recovery/repairs/\(.id)"; empty);
 
+    # Whether the operator has approved a difference between the schemas. etcd has each approved difference as a
+    # line of JSON. Earlier releases stored the sentence that is built here, so that sentence must not change.
+    def is_approved_difference($approved):
+      ((if .part == "" then .object else "the \(.part) of \(.object)" end) + " is "
+        + (.variants | map("\(.value // "missing") on \(.nodes | join(" and "))") | join(", but "))) as $sentence
+      | tojson as $line | any($approved[]; . == $line or . == $sentence);
+
     # Reports differences between the nodes'\'' schemas. Verification looks twice before it reports a difference,
     # because a migration may still be replicating.
     def schema_rules($primaries):
-      ([.schema_differences[]?] - .accepted_differences) as $new | .run.approved as $approved
+      .accepted_differences as $accepted | .run.approved as $approved
+      | [.schema_differences[]? | select(is_approved_difference($accepted) | not)] as $new
       | if all($primaries[]; .has_schema) | not then
           rule("schema-unknown"; "unknown"; true; "the schemas of its nodes could not be read"; "plan-recovery/log says why")
         elif $new == [] then empty
-        elif IN(.schema_id; $approved[]) then {action: "approve \(.schema_id) \(.schema_differences | join("\n") | @base64)"}
-        else ($new[:10][], ($new[10:] | select(. != []) | "and \(length) more differences"),
+        elif IN(.schema_id; $approved[]) then
+          {action: "approve \(.schema_id) \(.schema_differences | map(tojson) | join("\n") | @base64)"}
+        else (($new[:10][] | describe_difference), ($new[10:] | select(. != []) | "and \(length) more differences"),
             "make the schemas equal (see Schemas differ in databases.md). If they differ on purpose, run bash recover.sh --approve \(.schema_id)")
           as $text | rule("schemas-differ"; "repair"; true; $text; empty)
           + {about: $new, settles: (.earlier_differences == null)} end;
@@ -4329,12 +4404,12 @@ jq_assess_database() {
 
 # Succeeds if the restored etcd data may lack changes that the old cluster made. Works only on the recovery host.
 may_have_missed_changes() {
-  has_marker_file from-backup || { has_marker_file source && ! is_restored_data_current; }
+  has_recorded_step from-backup || { has_recovery_file source && ! is_restored_data_current; }
 }
 
 # Prints a phrase for warnings, such as "after the backup": the period whose changes the restored etcd data lacks.
 describe_time_of_missed_changes() {
-  if has_marker_file from-backup; then echo 'after the backup'; else echo "while ${RECOVERY_HOST} was cut off"; fi
+  if has_recorded_step from-backup; then echo 'after the backup'; else echo "while ${RECOVERY_HOST} was cut off"; fi
 }
 
 # Prints the databases that are deployed but unknown to the Control Plane.
@@ -4386,7 +4461,7 @@ get_restore_plan_field() {
 is_restored_data_current() {
   local rule
   rule=$(get_restore_plan_field .promotion.rule) || abort
-  [[ "${rule}" == 'keep-primaries' ]] || { [[ -z "${rule}" ]] && has_marker_file current; }
+  [[ "${rule}" == 'keep-primaries' ]] || { [[ -z "${rule}" ]] && has_recovery_file current; }
 }
 
 # ==== 16. Verification ================================================================================================
@@ -5112,6 +5187,17 @@ write_file() {
   flush_to_disk "${path}.new"
   mv -T -- "${path}.new" "${path}"
   flush_to_disk "${path%/*}"
+}
+
+# Appends a line to a file, and flushes it to disk. Unlike write_file, this usually works on a full disk, because it
+# needs no new block. If a power cut has torn the file's last line, that line is ended first.
+append_line() {
+  local path="$1" line="$2"
+  local -a lines=($'\n')
+  if [[ -s "${path}" ]]; then mapfile lines <"${path}"; fi
+  if [[ "${lines[-1]}" != *$'\n' ]]; then line=$'\n'"${line}"; fi
+  tee -a -- "${path}" <<<"${line}" >/dev/null
+  flush_to_disk "${path}" "${path%/*}"
 }
 
 # Succeeds if a Control Plane has written its generated.config.json into a data directory. A file with only {} does not
@@ -6188,7 +6274,7 @@ main() {
   record_new_addresses
   apply
   if is_step_of_another_script; then return 0; fi
-  if [[ -d "${RUN_DIR}" ]]; then run touch -- "${RUN_DIR}/${JOB}.${TARGET:-${HOST}}.done"; fi
+  if [[ -d "${RUN_DIR}" ]]; then record_step_once "${JOB}${TARGET:+-${TARGET}}"; fi
   advise "Done. Next: ${NEXT}"
 }
 
@@ -6209,10 +6295,7 @@ step() {
     for line in "${plan[@]}"; do print_dry_run_detail "    ${line}"; done
     if ((${#plan[@]} == 0)); then show_planned_changes "$*"; fi
   else
-    # A title may end in a sentence such as "If a promotion is unfinished, ...". Under recover.sh, hide that sentence.
-    # Its action may not be needed, and the step prints its own message if it is.
-    if is_run_by_recover_sh; then line="${title%%If *}"; else line="${title}"; fi
-    if [[ -n "${line}" ]]; then print_line "${line%. }"; fi
+    print_line "${title}"
     for line in "${plan[@]}"; do info "  ${line}"; done
     CURRENT_STEP="${title}"
     "$@"

@@ -238,7 +238,7 @@ apply() {
   step "6.1f Verify that ${HOST} is a healthy voting member" verify_rejoined_server
   step '6.1f Tag the Control Plane image, if this host knows it only by digest' tag_control_plane_image
   # Rarely: this machine is a new Swarm node
-  if is_new_swarm_node || has_marker_file new-node; then
+  if is_new_swarm_node || has_recorded_step new-node; then
     step "6.1f Recreate the database services of ${HOST}" restore_database_services
   fi
   check_pending_instance_cleanup
@@ -251,7 +251,7 @@ apply() {
     # When: a network partition has not been ruled out
     step "6.1f Look for databases that were created while ${RECOVERY_HOST} was cut off" report_unknown_databases
   fi
-  step '6.1f If a database node or instance is waiting, start databases/promote.sh' run_promote_script_if_needed
+  step '6.1f Hand any waiting database node or instance over to databases/promote.sh' run_promote_script_if_needed
 }
 
 describe_effects() {
@@ -264,8 +264,8 @@ describe_effects() {
 
 # Exits with "already done" if this host has rejoined, and no step of this script is left.
 exit_if_already_rejoined() {
-  # A missing .done marker file means that the previous run of this script was interrupted, so this run must finish it.
-  if is_recovery_dir_current && ! compgen -G "${RUN_DIR}/*.done" >/dev/null; then return; fi
+  # If the record of steps lacks this script, its previous run was interrupted, so this run must finish it.
+  if is_recovery_dir_current && ! has_recovery_stage rejoined finished; then return; fi
   if is_service_start_allowed && has_joined "${HOST}" "${API_URL}"; then exit_already_done; fi
 }
 
@@ -311,7 +311,7 @@ report_old_cluster() {
 # Pins this host's Control Plane service to this machine, which has joined the Swarm under a new node ID.
 pin_service_to_new_node() {
   create_recovery_dir
-  create_marker_file new-node
+  record_step new-node
   pin_service_here
 }
 
@@ -329,7 +329,7 @@ leave_old_cluster() {
   else
     run mkdir -p -- etcd # etcd/ may have been lost
   fi
-  create_marker_file cleared
+  record_step cleared
   copy_for_rollback generated.config.json
   set_aside etcd
   point_config_at_recovery_host
@@ -440,35 +440,29 @@ replace_former_addresses() {
 
 # ==== 5. State ========================================================================================================
 # What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
-# own directory, $RUN_DIR. Phase 1 stores the restore plan there, and each job leaves a file when it has finished.
+# own directory, $RUN_DIR. The restore plan there says what to do, and the record of steps says what has been done.
 #
-# Sets: ETCDCTL_ENDPOINTS, LOST_HOST_ACTION_OF, RECOVERY_ID, RUN_DIR
-# State in $RUN_DIR: attempt, before, copying, fates, id
+# Sets: ETCDCTL_ENDPOINTS, LOST_HOST_ACTION_OF, RECORDED, RECOVERY_ID, RUN_DIR
+# State in $RUN_DIR: attempt, before, copying, fates, id, steps, undone
 # State in plan-recovery/, on disk or in etcd: incident, joined
 
 # == run-directory.sh
-# Each recovery has a directory on each host, RUN_DIR. These functions choose it, and record progress in it.
+# Each recovery has a directory on each host, RUN_DIR. These functions choose it and create it.
 
-create_marker_file() {
-  local name="$1"
-  run touch -- "${RUN_DIR}/${name}"
-  run flush_to_disk "${RUN_DIR}"
-}
-
-has_finished_phase_4() { has_finished_job "${RUN_DIR}" start; }
+has_finished_phase_4() { has_recorded_step start; }
 
 # Creates RUN_DIR for the recovery RECOVERY_ID, unless it already belongs to that recovery. Marks all earlier recoveries
 # on this host as superseded, so that they can no longer be resumed or rolled back.
 create_recovery_dir() {
   local directory suffix
   if is_recovery_dir_current; then return; fi
-  if has_marker_file id; then
+  if has_recovery_file id; then
     suffix=$(openssl rand -hex 4)
     run mv -T -- "${RUN_DIR}" "${RUN_DIR}.earlier.${suffix}"
   fi
   for directory in plan-recovery/*-*; do # avoids snapshots/, which may be a network mount that hangs
     if [[ "${directory}" != "${RUN_DIR}" && (-e "${directory}/id" || -d "${directory}/before") ]]; then
-      run touch -- "${directory}/superseded"
+      RUN_DIR="${directory}" record_step_once superseded
     fi
   done
   run mkdir -p -- "${RUN_DIR}"
@@ -483,6 +477,33 @@ allow_service_start() {
 
 # Removes the directory that the start guard requires, so that the guard blocks this host's Control Plane again.
 block_service_start() { run rm -df -- "plan-recovery/joined/${RECOVERY_ID}"; }
+
+# == steps.sh
+# The record of finished steps: the file `steps` in a recovery's directory. It lets an interrupted script continue.
+# Each line is `STEP TIME [RESULT]`, or `STEP forgotten` if the step has to run again. A later line replaces an earlier
+# one. A script that finishes is recorded under the name of its job, such as `restore`.
+
+# Adds a step to the record, with an optional result.
+record_step() {
+  local name="$1" result="${2:-}"
+  local now
+  now=$(date +%s)
+  run append_line "${RUN_DIR}/steps" "${name} ${now}${result:+ ${result}}"
+}
+
+# Adds a step to the record, unless it is there already.
+record_step_once() {
+  local name="$1"
+  if ! has_recorded_step "${name}"; then record_step "${name}"; fi
+}
+
+# Succeeds if the record has the given step.
+has_recorded_step() {
+  local name="$1"
+  local -A RECORDED
+  load_step_record || abort
+  [[ -n "${RECORDED["${name}"]:-}" ]]
+}
 
 # == decisions.sh
 # Remembers which hosts the operator has declared permanently lost.
@@ -504,7 +525,7 @@ load_lost_host_decisions() {
   local entry entries=''
   declare -gA LOST_HOST_ACTION_OF=()
   if is_restoring_etcd; then
-    if has_marker_file fates; then entries=$(<"${RUN_DIR}/fates"); fi
+    if has_recovery_file fates; then entries=$(<"${RUN_DIR}/fates"); fi
   elif [[ "${record}" == open* ]]; then
     entries="${record#open}"
   fi
@@ -1084,7 +1105,7 @@ jq_list_dropped_directories() {
 
 # Prints a phrase for warnings, such as "after the backup": the period whose changes the restored etcd data lacks.
 describe_time_of_missed_changes() {
-  if has_marker_file from-backup; then echo 'after the backup'; else echo "while ${RECOVERY_HOST} was cut off"; fi
+  if has_recorded_step from-backup; then echo 'after the backup'; else echo "while ${RECOVERY_HOST} was cut off"; fi
 }
 
 # Prints the databases that are deployed but unknown to the Control Plane.
@@ -1511,7 +1532,8 @@ docker_retry() {
       info "Retrying docker ${*:1:2} for up to $((limit * ${WAIT_FACTOR:-1})) s: ${error:-no answer}"
     fi
     reported='yes'
-    sleep 3
+    # "Out of sequence" only means that the Swarm has changed the same object at that moment, which soon passes.
+    if [[ "${error}" == *'update out of sequence'* ]]; then sleep 0.2; else sleep 3; fi
     wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" 'run systemctl restart docker here' \
       'done|repeatable' probe_docker_command_effect "${spec_before}" "$@"
     if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
@@ -1798,9 +1820,8 @@ load_credentials() {
 
 # == run-directory.sh
 
-# Succeeds if the named marker file exists in RUN_DIR. Each marker file records one fact. To learn how far a recovery
-# has come, use get_recovery_state instead.
-has_marker_file() {
+# Succeeds if the named file exists in RUN_DIR. To learn how far a recovery has come, use get_recovery_state instead.
+has_recovery_file() {
   local name="$1"
   [[ -e "${RUN_DIR}/${name}" ]]
 }
@@ -1830,7 +1851,7 @@ require_no_partial_rollback() {
 
 # Succeeds if RUN_DIR belongs to the recovery RECOVERY_ID, and that recovery has not been abandoned.
 is_recovery_dir_current() {
-  has_marker_file id && [[ "$(<"${RUN_DIR}/id")" == "${RECOVERY_ID}" ]] && ! is_recovery_abandoned
+  has_recovery_file id && [[ "$(<"${RUN_DIR}/id")" == "${RECOVERY_ID}" ]] && ! is_recovery_abandoned
 }
 
 # Succeeds if the start guard lets this host's Control Plane start. The guard requires the directory joined/RECOVERY_ID,
@@ -1945,29 +1966,9 @@ is_login_denied() {
 # ==== 5. State ========================================================================================================
 
 # == progress.sh
-# Works out how far a recovery has come on this host, from the marker files in the recovery's directory.
-# A stage leaves several marker files, and any one of them is enough. Deleting one by accident therefore does not make a
-# script repeat the stage. The file names that earlier releases used count too.
-
-# Succeeds if a recovery's directory shows that any of the given jobs (scripts, like `verify`) finished for this host.
-has_finished_job() {
-  local directory="$1" job
-  for job in "${@:2}"; do
-    if has_finished_job_for "${HOST}" "${directory}" "${job}"; then return 0; fi
-  done
-  return 1
-}
-
-# Succeeds if a job (a kind of script) has finished for the given host, and so has left the file JOB.HOST.done. Earlier
-# releases named that file after the script, as in 05-remove-host-2-on-host-1.sh.done.
-has_finished_job_for() {
-  local host="$1" directory="$2" job="$3"
-  local script="${job#client-}"
-  if [[ "${job}" == 'clients' ]]; then script='start-clients'; fi
-  if [[ "${host}" != "${HOST}" ]]; then script+="-${host}"; fi
-  has_any_file "${directory}/${job}.${host}.done" \
-    "${directory}"/{,[0-9][0-9]{,[0-9]{,[0-9]}}-}"${script}-on-${HOST}.sh.done"
-}
+# Works out how far a recovery has come on this host, from its record of finished steps.
+# Two facts count even if the record lacks them: the original data has been set aside, and the start guard is open. A
+# power cut can come between a change and its line in the record, and the record may have been deleted by accident.
 
 # Prints the state of the recovery in a directory. The state is normally the furthest stage that the recovery has
 # reached (see get_recovery_stage). These special states take precedence:
@@ -1976,17 +1977,19 @@ has_finished_job_for() {
 #   rolling-back    a rollback has begun
 #   rolled-back     the rollback has finished
 get_recovery_state() {
-  local directory="$1"
-  if [[ -e "${directory}/quorum-intact" ]]; then
+  local RUN_DIR="$1"
+  local -A RECORDED
+  load_step_record || return
+  if [[ -n "${RECORDED['quorum-intact']:-}" ]]; then
     echo quorum-intact
-  elif [[ -e "${directory}/superseded" ]]; then
+  elif [[ -n "${RECORDED[superseded]:-}" ]]; then
     echo superseded
-  elif has_finished_job "${directory}" undo || [[ "${directory##*/}" == *.undone* ]]; then
+  elif [[ -n "${RECORDED[undo]:-}" || "${RUN_DIR##*/}" == *.undone* ]]; then
     echo rolled-back
-  elif [[ -e "${directory}/undone" ]]; then
+  elif [[ -e "${RUN_DIR}/undone" ]]; then
     echo rolling-back
   else
-    get_recovery_stage "${directory}"
+    get_recovery_stage "${RUN_DIR}"
   fi
 }
 
@@ -1995,20 +1998,21 @@ get_recovery_state() {
 #   on the recovery host   none, begun, restored, started (the restored cluster may have accepted writes), finished
 #   on any other host      none, begun, cleared (the host has set its old etcd data aside), rejoined
 get_recovery_stage() {
-  local directory="$1"
-  if has_finished_job "${directory}" verify || [[ -e "${directory}/closed" ]]; then
+  local RUN_DIR="$1"
+  local -A RECORDED
+  load_step_record || return
+  if [[ -n "${RECORDED[verify]:-}" ]]; then
     echo finished
-  elif [[ -e "${directory}/started" ]] || has_finished_job "${directory}" start \
-    || has_allowed_restored_etcd_start "${directory}"; then
+  elif [[ -n "${RECORDED[started]:-}${RECORDED[start]:-}" ]] || has_allowed_restored_etcd_start "${RUN_DIR}"; then
     echo started
-  elif has_finished_job "${directory}" reattach join client-clear client-restart \
-    || [[ -e "${directory}/returned" ]]; then
+  elif [[ -n "${RECORDED[reattach]:-}${RECORDED[join]:-}" ]] \
+    || [[ -n "${RECORDED['client-clear']:-}${RECORDED['client-restart']:-}" ]]; then
     echo rejoined
-  elif [[ -e "${directory}/cleared" ]]; then
+  elif [[ -n "${RECORDED[cleared]:-}" ]]; then
     echo cleared
-  elif [[ -e "${directory}/before/etcd" ]] || has_finished_job "${directory}" restore rewrite; then
+  elif [[ -n "${RECORDED[restore]:-}${RECORDED[rewrite]:-}" || -e "${RUN_DIR}/before/etcd" ]]; then
     echo restored
-  elif has_any_file "${directory}"/{id,before} || has_finished_job "${directory}" prepare; then
+  elif [[ -n "${RECORDED[prepare]:-}" ]] || has_any_file "${RUN_DIR}"/{id,before}; then
     echo begun
   else
     echo none
@@ -2017,7 +2021,7 @@ get_recovery_stage() {
 
 # Succeeds if this is the recovery host, and phase 4 has allowed its Control Plane to start. Two things must exist:
 #   joined/RECOVERY_ID   the directory that the start guard requires. Phase 4 creates it, but so does a rejoining host
-#   source               a marker file that only the recovery host has
+#   source               a file that only the recovery host has
 has_allowed_restored_etcd_start() {
   local directory="$1"
   [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
@@ -2032,6 +2036,44 @@ is_recovery_in_state() {
 
 # Succeeds if the recovery in RUN_DIR cannot be continued: it was rolled back or superseded, or restored nothing.
 is_recovery_abandoned() { is_recovery_in_state rolling-back rolled-back superseded quorum-intact; }
+
+# Succeeds if the furthest stage that the current recovery has reached, such as `restored`, is one of the arguments.
+has_recovery_stage() {
+  local stage
+  stage=$(get_recovery_stage "${RUN_DIR}") || abort
+  is_one_of "${stage}" "$@"
+}
+
+# == steps.sh
+
+# Reads the record in RUN_DIR into RECORDED, which maps each step to `TIME [RESULT]`. The caller declares that array.
+load_step_record() {
+  local name entry
+  RECORDED=()
+  load_steps_of_earlier_release || return
+  if [[ ! -e "${RUN_DIR}/steps" ]]; then return 0; fi
+  while read -r name entry; do
+    case "${entry}" in
+      '') ;; # a power cut has torn this line
+      [0-9]*) RECORDED["${name}"]="${entry}" ;;
+      *) RECORDED["${name}"]='' ;;
+    esac
+  done <"${RUN_DIR}/steps"
+}
+
+# Earlier releases left one file for each step, such as 05-remove-host-2-on-host-1.sh.done. Adds those steps to RECORDED.
+load_steps_of_earlier_release() {
+  local file name
+  local -A renamed=([clear]='client-clear' [restart]='client-restart' ['start-clients']='clients' [returned]='reattach'
+    [closed]='verify')
+  for file in "${RUN_DIR}"/{*.sh.done,started,cleared,joining,returned,closed,superseded,quorum-intact} \
+    "${RUN_DIR}"/{new-machine,new-node,deploying,from-backup}; do
+    if [[ ! -e "${file}" ]]; then continue; fi
+    name="${file##*/}"
+    if [[ "${name}" =~ ^([0-9]+-)?(.+)-on-"${HOST:-}"\.sh\.done$ ]]; then name="${BASH_REMATCH[2]}"; fi
+    RECORDED["${renamed["${name}"]:-${name}}"]=$(get_modification_time "${file}") || return
+  done
+}
 
 # ==== 2. Addresses ====================================================================================================
 
@@ -2240,9 +2282,9 @@ etcd_http_request() {
 
 # Asks the etcd member at a client URL whether it has a leader. Prints yes, no, or silent if there is no usable answer.
 probe_etcd_has_leader() {
-  local client_url="$1"
+  local client_url="$1" seconds="${2:-2}"
   local health
-  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") \
+  health=$(etcd_http_request "${seconds}" "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") \
     || is_http_or_network_error || return
   case "${health}" in
     *'"health":"true"'*) echo yes ;;
@@ -2254,24 +2296,24 @@ probe_etcd_has_leader() {
 # Prints the voting members that an etcd member knows of, separated by commas. This asks the peer port, which answers
 # even without a leader.
 get_known_voters() {
-  local peer_url="$1"
-  etcd_http_request 5 --http1.1 "${peer_url}/members" \
+  local peer_url="$1" seconds="${2:-5}"
+  etcd_http_request "${seconds}" --http1.1 "${peer_url}/members" \
     | jq -ner 'input | map(select(.isLearner | not) | .name // "" | sub("^$"; "(unstarted)"))
         | select(length > 0) | join(",")' 2>/dev/null
 }
 
 # Prints an etcd member's current revision, read from its /metrics endpoint.
 get_revision_from_metrics() {
-  local client_url="$1"
-  etcd_http_request 5 "${client_url}/metrics" \
+  local client_url="$1" seconds="${2:-5}"
+  etcd_http_request "${seconds}" "${client_url}/metrics" \
     | awk '$1 == "etcd_debugging_mvcc_current_revision" { printf "%.0f\n", $2; found = 1 } END { exit !found }'
 }
 
 # Prints an etcd member's revision, read from its peer port. This works even if the member has had no leader since it
 # started. Its client port does not answer in that state.
 get_revision_from_peer_port() {
-  local peer_url="$1"
-  etcd_http_request "${DEADLINE_ETCD}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
+  local peer_url="$1" seconds="${2:-${DEADLINE_ETCD}}"
+  etcd_http_request "${seconds}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
     | jq -ne 'input.header.revision | numbers' 2>/dev/null
 }
 
@@ -2301,22 +2343,34 @@ probe_server() {
   echo unreachable
 }
 
-# Does the work of probe_server for one address with an open port: prints the server's state, such as `serving`.
+# Does the work of probe_server for one address with an open port. If etcd has not said whether it has a leader, the API
+# is asked too, because it serves only with quorum.
 probe_server_at_urls() {
   local api_url="$1" client_url="$2" peer_url="$3"
-  local has_leader api_state='silent' voters revision
-  has_leader=$(probe_etcd_has_leader "${client_url}") || return
-  if [[ "${has_leader}" == 'silent' ]]; then api_state=$(probe_api "${api_url}" 2) || return; fi
+  local state api_state='silent'
+  state=$(probe_etcd_member "${client_url}" "${peer_url}") || return
+  if [[ "${state}" == 'unknown' || "${state}" == *' silent' ]]; then api_state=$(probe_api "${api_url}" 2) || return; fi
+  case "${api_state}:${state}" in
+    serving:* | uninitialized:unknown) echo "${api_state}" ;;
+    *) echo "${state}" ;;
+  esac
+}
 
-  if [[ "${has_leader}" == 'yes' || "${api_state}" == 'serving' ]]; then
+# Prints the state of one etcd member: `serving`, `running ...` or `unknown`, as described for probe_server. Every script
+# of a recovery, and triage.sh, judges a member with this probe. `seconds` optionally limits each request.
+probe_etcd_member() {
+  local client_url="$1" peer_url="$2" seconds="${3:-}"
+  local has_leader voters revision
+  has_leader=$(probe_etcd_has_leader "${client_url}" "${seconds}") || return
+  if [[ "${has_leader}" == 'yes' ]]; then
     echo serving
-  elif voters=$(get_known_voters "${peer_url}"); then
-    if [[ "${has_leader}" == 'silent' ]] || ! revision=$(get_revision_from_metrics "${client_url}"); then
-      revision=$(retry_once get_revision_from_peer_port "${peer_url}") || revision='unknown'
+  elif voters=$(get_known_voters "${peer_url}" "${seconds}"); then
+    if [[ "${has_leader}" == 'silent' ]] || ! revision=$(get_revision_from_metrics "${client_url}" "${seconds}"); then
+      revision=$(retry_once get_revision_from_peer_port "${peer_url}" "${seconds}") || revision='unknown'
     fi
     echo "running ${revision} ${voters} ${has_leader}"
   else
-    echo "${api_state/silent/unknown}"
+    echo unknown
   fi
 }
 
@@ -3275,7 +3329,7 @@ list_stopped_instances() {
 # Warns about every difference between the restored backup and the databases that are really deployed.
 report_database_drift() {
   local known database lost
-  create_marker_file from-backup
+  record_step from-backup
   report_unknown_databases
   if ! known=$(list_databases); then
     warn "could not check that the databases in the backup have their data on ${HOST}. Verification will try again"
@@ -3642,6 +3696,17 @@ rewrite_file() {
   run with_timeout 600 sync --file-system -- "${path}"
 }
 
+# Appends a line to a file, and flushes it to disk. Unlike write_file, this usually works on a full disk, because it
+# needs no new block. If a power cut has torn the file's last line, that line is ended first.
+append_line() {
+  local path="$1" line="$2"
+  local -a lines=($'\n')
+  if [[ -s "${path}" ]]; then mapfile lines <"${path}"; fi
+  if [[ "${lines[-1]}" != *$'\n' ]]; then line=$'\n'"${line}"; fi
+  tee -a -- "${path}" <<<"${line}" >/dev/null
+  flush_to_disk "${path}" "${path%/*}"
+}
+
 # Succeeds if a Control Plane has written its generated.config.json into a data directory. A file with only {} does not
 # count: the scripts write that placeholder when they reset a host for a new join.
 has_generated_config() {
@@ -3921,6 +3986,9 @@ get_file_attributes() {
   local format="$1" files=("${@:2}")
   find -L "${files[@]}" -maxdepth 0 -printf "${format}\n"
 }
+
+# Prints the Unix time at which a file was last modified.
+get_modification_time() { get_file_attributes %Ts "$1"; }
 
 # Flushes the contents of files, or the entries of directories, so that they survive a power cut.
 flush_to_disk() { with_timeout 600 sync --data -- "$@"; }
@@ -4750,7 +4818,7 @@ main() {
   record_new_addresses
   apply
   if is_step_of_another_script; then return 0; fi
-  if [[ -d "${RUN_DIR}" ]]; then run touch -- "${RUN_DIR}/${JOB}.${TARGET:-${HOST}}.done"; fi
+  if [[ -d "${RUN_DIR}" ]]; then record_step_once "${JOB}${TARGET:+-${TARGET}}"; fi
   advise "Done. Next: ${NEXT}"
 }
 
@@ -4771,10 +4839,7 @@ step() {
     for line in "${plan[@]}"; do print_dry_run_detail "    ${line}"; done
     if ((${#plan[@]} == 0)); then show_planned_changes "$*"; fi
   else
-    # A title may end in a sentence such as "If a promotion is unfinished, ...". Under recover.sh, hide that sentence.
-    # Its action may not be needed, and the step prints its own message if it is.
-    if is_run_by_recover_sh; then line="${title%%If *}"; else line="${title}"; fi
-    if [[ -n "${line}" ]]; then print_line "${line%. }"; fi
+    print_line "${title}"
     for line in "${plan[@]}"; do info "  ${line}"; done
     CURRENT_STEP="${title}"
     "$@"

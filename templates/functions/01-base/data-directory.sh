@@ -87,6 +87,17 @@ rewrite_file() {
   run with_timeout 600 sync --file-system -- "${path}"
 }
 
+# Appends a line to a file, and flushes it to disk. Unlike write_file, this usually works on a full disk, because it
+# needs no new block. If a power cut has torn the file's last line, that line is ended first.
+append_line() {
+  local path="$1" line="$2"
+  local -a lines=($'\n')
+  if [[ -s "${path}" ]]; then mapfile lines <"${path}"; fi
+  if [[ "${lines[-1]}" != *$'\n' ]]; then line=$'\n'"${line}"; fi
+  tee -a -- "${path}" <<<"${line}" >/dev/null
+  flush_to_disk "${path}" "${path%/*}"
+}
+
 # Succeeds if a Control Plane has written its generated.config.json into a data directory. A file with only {} does not
 # count: the scripts write that placeholder when they reset a host for a new join.
 has_generated_config() {

@@ -17,7 +17,7 @@ load_lost_host_decisions() {
   local entry entries=''
   declare -gA LOST_HOST_ACTION_OF=()
   if is_restoring_etcd; then
-    if has_marker_file fates; then entries=$(<"${RUN_DIR}/fates"); fi
+    if has_recovery_file fates; then entries=$(<"${RUN_DIR}/fates"); fi
   elif [[ "${record}" == open* ]]; then
     entries="${record#open}"
   fi

@@ -11,7 +11,7 @@ require_finished_phase_1() {
     die 78 'phase 1 was run from another bundle' "continue with the bundle that ran phase 1, or run ${PREPARE_SCRIPT} first"
   elif is_recovery_abandoned; then
     die 78 'the recovery that phase 1 began was rolled back or superseded' "run ${PREPARE_SCRIPT} first"
-  elif ! has_marker_file id || { ! has_finished_job "${RUN_DIR}" prepare && ! has_started_restored_cluster; }; then
+  elif ! has_recovery_file id || { ! has_recorded_step prepare && ! has_started_restored_cluster; }; then
     die 78 'phase 1 has not finished on this machine' "run ${PREPARE_SCRIPT} first"
   fi
   RECOVERY_ID=$(<"${RUN_DIR}/id")
@@ -25,7 +25,7 @@ save_phase_1_checkpoint() {
   original=$(get_original_data_dir)
   digest=$(get_data_digest "${original}")
   uptime=$(get_uptime)
-  run write_file "${RUN_DIR}/prepare.${HOST}.done" <<<"${RESTORE[checksum]} ${uptime} ${digest}"
+  record_step prepare "${RESTORE[checksum]} ${uptime} ${digest}"
   # Earlier releases saved this information in plan-recovery/seal. Delete that file, which is now out of date.
   if [[ -e plan-recovery/seal ]]; then run rm -- plan-recovery/seal; fi
 }
@@ -33,9 +33,9 @@ save_phase_1_checkpoint() {
 # Sets APPLIED_PLAN, APPLIED_UPTIME and ORIGINAL_DIGEST from what phase 1 saved. They are empty if it has not finished.
 # shellcheck disable=SC2034  # no script reads all of these
 load_phase_1_checkpoint() {
-  APPLIED_PLAN='' APPLIED_UPTIME='' ORIGINAL_DIGEST=''
-  if [[ ! -s "${RUN_DIR}/prepare.${HOST}.done" ]]; then return 0; fi
-  read -r APPLIED_PLAN APPLIED_UPTIME ORIGINAL_DIGEST <"${RUN_DIR}/prepare.${HOST}.done"
+  local -A RECORDED
+  load_step_record
+  read -r _ APPLIED_PLAN APPLIED_UPTIME ORIGINAL_DIGEST <<<"${RECORDED[prepare]:-}"
 }
 
 # Exits with status 0 if this phase is already done, or if the Control Plane has been started on the restored data.
@@ -43,16 +43,4 @@ load_phase_1_checkpoint() {
 exit_if_phase_done() {
   if has_started_restored_cluster; then exit_already_done; fi
   exit_if_done
-}
-
-# Exits unless the previous script has finished, and the restored data is still in place.
-require_previous_phase_done() {
-  local job="$1" script="$2"
-  if ! has_finished_job "${RUN_DIR}" "${job}"; then die 78 "${script} has not finished" "run ${script} first"; fi
-  if ! is_original_etcd_moved_aside; then
-    die 78 'the original etcd/ has been moved back since phase 2' "run ${PREPARE_SCRIPT} again"
-  elif [[ ! -d etcd/member/wal ]]; then
-    die 78 'the restored etcd/ is missing or incomplete' \
-      "roll back with rollback.sh, then run ${PREPARE_SCRIPT} again"
-  fi
 }

@@ -1,6 +1,6 @@
 # The restore plan lists everything that phases 1 to 4 will do. check.sh writes it, and phase 1 stores it in RUN_DIR.
 
-# Reads a restore plan into RESTORE, and exits unless it is intact and was made for this host with this bundle.
+# Exits unless the restore plan is intact, and was made for this host with this bundle. Reads that plan into RESTORE.
 load_restore_plan() {
   local file="$1" fix="$2"
   local fields checksum name value
@@ -69,7 +69,7 @@ get_restore_plan_field() {
 is_restored_data_current() {
   local rule
   rule=$(get_restore_plan_field .promotion.rule) || abort
-  [[ "${rule}" == 'keep-primaries' ]] || { [[ -z "${rule}" ]] && has_marker_file current; }
+  [[ "${rule}" == 'keep-primaries' ]] || { [[ -z "${rule}" ]] && has_recovery_file current; }
 }
 
 # Succeeds if this recovery restores a backup, rather than this host's own etcd data.

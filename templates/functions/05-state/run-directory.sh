@@ -1,13 +1,13 @@
-# Each recovery has a directory on each host, RUN_DIR. These functions choose it, and record progress in it.
+# Each recovery has a directory on each host, RUN_DIR. These functions choose it and create it.
 
-# Succeeds if the named marker file exists in RUN_DIR. Each marker file records one fact. To learn how far a recovery
-# has come, use get_recovery_state instead.
-has_marker_file() {
+# Succeeds if the named file exists in RUN_DIR. To learn how far a recovery has come, use get_recovery_state instead.
+has_recovery_file() {
   local name="$1"
   [[ -e "${RUN_DIR}/${name}" ]]
 }
 
-create_marker_file() {
+# Creates an empty file in RUN_DIR, or updates its time. Verification compares such times to a fraction of a second.
+touch_recovery_file() {
   local name="$1"
   run touch -- "${RUN_DIR}/${name}"
   run flush_to_disk "${RUN_DIR}"
@@ -22,7 +22,7 @@ exit_already_done() {
 
 # Exits successfully if this script has already finished for its target host, in the current recovery.
 exit_if_done() {
-  if has_finished_job_for "${TARGET:-${HOST}}" "${RUN_DIR}" "${JOB}"; then exit_already_done; fi
+  if has_recorded_step "${JOB}${TARGET:+-${TARGET}}"; then exit_already_done; fi
 }
 
 # Succeeds if this bundle may continue the recovery with the given ID. The recovery must have begun on RECOVERY_HOST,
@@ -129,11 +129,11 @@ find_server_in_restored_cluster() {
 # Succeeds if phase 4 was interrupted before it allowed this host's Control Plane to start. No other server can have
 # joined by then, so running phase 4 again is enough. No new recovery is needed.
 is_phase_4_interrupted() {
-  if ! is_recovery_in_state started || ! has_marker_file id || has_finished_phase_4; then return 1; fi
+  if ! is_recovery_in_state started || ! has_recovery_file id || has_finished_phase_4; then return 1; fi
   [[ ! -d "plan-recovery/joined/$(<"${RUN_DIR}/id")" ]]
 }
 
-has_finished_phase_4() { has_finished_job "${RUN_DIR}" start; }
+has_finished_phase_4() { has_recorded_step start; }
 
 # Exits unless any rollback that was begun on this host has finished.
 require_no_partial_rollback() {
@@ -202,13 +202,13 @@ is_unfinished_recovery_dir() {
 
 # Begins a recovery in RUN_DIR under a new ID, or continues the one that has already begun there.
 begin_or_resume_recovery() {
-  if has_marker_file id; then RECOVERY_ID=$(<"${RUN_DIR}/id"); else RECOVERY_ID=$(generate_recovery_id); fi
+  if has_recovery_file id; then RECOVERY_ID=$(<"${RUN_DIR}/id"); else RECOVERY_ID=$(generate_recovery_id); fi
   create_recovery_dir
 }
 
 # Succeeds if RUN_DIR belongs to the recovery RECOVERY_ID, and that recovery has not been abandoned.
 is_recovery_dir_current() {
-  has_marker_file id && [[ "$(<"${RUN_DIR}/id")" == "${RECOVERY_ID}" ]] && ! is_recovery_abandoned
+  has_recovery_file id && [[ "$(<"${RUN_DIR}/id")" == "${RECOVERY_ID}" ]] && ! is_recovery_abandoned
 }
 
 # Creates RUN_DIR for the recovery RECOVERY_ID, unless it already belongs to that recovery. Marks all earlier recoveries
@@ -216,13 +216,13 @@ is_recovery_dir_current() {
 create_recovery_dir() {
   local directory suffix
   if is_recovery_dir_current; then return; fi
-  if has_marker_file id; then
+  if has_recovery_file id; then
     suffix=$(openssl rand -hex 4)
     run mv -T -- "${RUN_DIR}" "${RUN_DIR}.earlier.${suffix}"
   fi
   for directory in plan-recovery/*-*; do # avoids snapshots/, which may be a network mount that hangs
     if [[ "${directory}" != "${RUN_DIR}" && (-e "${directory}/id" || -d "${directory}/before") ]]; then
-      run touch -- "${directory}/superseded"
+      RUN_DIR="${directory}" record_step_once superseded
     fi
   done
   run mkdir -p -- "${RUN_DIR}"

@@ -43,7 +43,7 @@ require_quorum_lost() {
   fi
 
   # Rarely: no server can report the voting members
-  if ! is_one_of running "${STATE_OF[@]}" && ! has_marker_file id; then require_no_client_host_api_up; fi
+  if ! is_one_of running "${STATE_OF[@]}" && ! has_recovery_file id; then require_no_client_host_api_up; fi
 
   # If this host's certificate lacks its new address, the other members reject it. So do not count its vote.
   if is_certificate_for_old_address; then STATE_OF["${HOST}"]='moved'; fi
@@ -51,7 +51,7 @@ require_quorum_lost() {
   if ! is_one_of "${STATE_OF["${HOST}"]}" running unreachable; then assess_quorum_from_probes; fi
   fix=$(get_quorum_not_lost_advice)
   require_no_majority "${fix}"
-  if has_marker_file id && [[ "${STATE_OF["${HOST}"]}" != 'running' ]]; then
+  if has_recovery_file id && [[ "${STATE_OF["${HOST}"]}" != 'running' ]]; then
     inform_once "Quorum lost: no other server has a leader, and this recovery has stopped ${HOST}"
   else
     inform_once "Quorum lost: ${TALLY}"
@@ -72,7 +72,7 @@ require_no_client_host_api_up() {
 # Prints advice for the case that enough voting members can run to elect a leader.
 get_quorum_not_lost_advice() {
   local start_command advice='quorum is not lost: start those servers, and let them reach each other'
-  if has_marker_file id; then
+  if has_recovery_file id; then
     echo 'to return to the old cluster, roll back with rollback.sh. To continue this recovery, power off the other servers and run this script again'
     return
   fi
@@ -101,7 +101,7 @@ assess_quorum_of_servers() {
 # Exits if the latest probes have found a server that has a leader, or might have one.
 require_no_etcd_leader() {
   local host="${QUORUM_HOSTS%% *}"
-  if [[ "${QUORUM_VERDICT}" == 'kept' ]] && has_marker_file id; then
+  if [[ "${QUORUM_VERDICT}" == 'kept' ]] && has_recovery_file id; then
     die 78 "${host} has a leader: continuing would cause split brain" \
       "keep that cluster and roll back here with rollback.sh, or power ${host} off and run bash recover.sh"
   elif [[ "${QUORUM_VERDICT}" == 'kept' ]]; then
@@ -134,7 +134,7 @@ require_server_in_inventory() {
 require_no_newer_data_elsewhere() {
   local revision="$1"
   local running host first=''
-  if has_marker_file id; then first='roll back here with rollback.sh, then '; fi
+  if has_recovery_file id; then first='roll back here with rollback.sh, then '; fi
   running=$(get_other_servers_in_state running)
   for host in ${running}; do
     if [[ "${REVISION_OF["${host}"]}" == 'unknown' ]]; then

@@ -210,7 +210,7 @@ has_recovery_node_label() {
 require_service_or_stack_file() {
   local existing
   existing=$(get_service_names)
-  if has_marker_file deploying || ! is_listed "${SERVICE}" "${existing}"; then
+  if has_recorded_step deploying || ! is_listed "${SERVICE}" "${existing}"; then
     SWARM_ACTION='create'
     # Rarely: this machine has no Swarm or no stack
     require_usable_stack_file "the Swarm has no complete stack with service ${SERVICE}"

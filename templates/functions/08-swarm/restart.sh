@@ -8,8 +8,8 @@ get_running_task() {
 # later, such a host receives no more work until it restarts.
 restart_stale_clients() {
   local restored deployed host task created_at created
-  if ! has_marker_file started; then return; fi
-  restored=$(date -r "${RUN_DIR}/started" +%s)
+  if ! has_recorded_step started; then return; fi
+  restored=$(get_step_time started)
   deployed=$(get_hosts_with_swarm_service "$@")
   for host in ${deployed}; do
     task=$(get_running_task "${SERVICE_OF["${host}"]}")
@@ -40,9 +40,9 @@ select_hosts_to_restart() {
   for host in "${candidates[@]}"; do
     if ! is_registered "${host}"; then continue; fi
     saved_delay=$(get_saved_restart_delay "${SERVICE_OF["${host}"]}")
-    if [[ -n "${saved_delay}" ]] || has_marker_file "restarting.${host}"; then
+    if [[ -n "${saved_delay}" ]] || has_recovery_file "restarting.${host}"; then
       RESTARTS+=("${host}")
-    elif ! has_marker_file started || has_marker_file "restarted.${host}"; then
+    elif ! has_recorded_step started || has_recovery_file "restarted.${host}"; then
       continue
     elif [[ "${policy}" == 'all-at-once' ]] \
       || { [[ "${policy}:${host}" == "rolling:${HOST}" ]] && is_any_restart_planned_or_done; }; then
@@ -65,7 +65,7 @@ restart_hosts() {
   require_healthy_voters
   run mkdir -p -- "${RUN_DIR}"
   for host in "$@"; do
-    create_marker_file "restarting.${host}" # so that an interrupted run resumes with this host, not with the next
+    touch_recovery_file "restarting.${host}" # so that an interrupted run resumes with this host, not with the next
     # Change: docker service update --force ... ${SERVICE_OF[host]} (restarts it, and removes its start guard)
     update_and_unblock_service "${SERVICE_OF["${host}"]}" --force
   done

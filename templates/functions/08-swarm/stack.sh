@@ -37,7 +37,7 @@ create_swarm() {
   # When: the stack file is missing
   # Change: write ${STACK_FILE} (from the backup)
   if [[ ! -s "${STACK_PATH}" ]]; then run install -D -m 600 -- "${STACK_SOURCE}" "${STACK_PATH}"; fi
-  create_marker_file deploying
+  record_step deploying
   load_docker_info # this machine may have just left a Swarm
   node_state=$(get_docker_info .Swarm.LocalNodeState)
   if [[ "${node_state}" == 'inactive' ]]; then
@@ -56,7 +56,7 @@ create_swarm() {
   scale_down_hosts "${HOSTS[@]}"
   pin_service "${SERVICE}" "${node}"
   run touch -- plan-recovery/new-swarm
-  run rm -- "${RUN_DIR}/deploying"
+  forget_steps deploying
 }
 
 # Pulls the Control Plane's image now. Swarm would pull it only in phase 4, while the databases are down.
@@ -107,7 +107,7 @@ get_service_node_constraints() {
 # Saves each service's node.id constraint, so that the operator can later be told which constraints have changed.
 save_service_node_constraints() {
   local pins=''
-  if has_marker_file pins; then return; fi
+  if has_recovery_file pins; then return; fi
   # In a new Swarm, every node ID has changed. Save an empty list, so that every constraint is reported as changed.
   if [[ ! -e plan-recovery/new-swarm ]]; then pins=$(get_service_node_constraints); fi
   run write_file "${RUN_DIR}/pins" <<<"${pins}"
@@ -166,7 +166,7 @@ warn_about_outdated_stack_file() {
   fi
   if [[ -f "${file}" ]]; then pin_files+=("${file}"); fi
   while read -r name node; do
-    if has_marker_file pins && ! has_match -F -- "${node}" "${pin_files[@]}"; then
+    if has_recovery_file pins && ! has_match -F -- "${node}" "${pin_files[@]}"; then
       remind "before the next deploy, pin service ${name} to node.id==${node} in your stack file, or the deploy will stop that service"
       is_outdated='yes'
     fi

@@ -2,7 +2,7 @@
 install_credentials() {
   local name archived installed
   record_machine_id
-  if ! has_generated_config . && [[ ! -d etcd/member ]]; then create_marker_file new-machine; fi
+  if ! has_generated_config . && [[ ! -d etcd/member ]]; then record_step new-machine; fi
   for name in certificates generated.config.json; do
     archived=$(cd -- "${CREDENTIALS_DIR}" && list_file_checksums "${name}")
     installed=''

@@ -30,7 +30,8 @@ prepare_snapshot() {
   fi
 
   # The snapshot is about to be replaced, so delete the restored data and the progress of any earlier attempt.
-  run rm -rf -- "${RUN_DIR:?}/new" "${RUN_DIR:?}"/*.done
+  forget_steps prepare restore rewrite
+  run rm -rf -- "${RUN_DIR:?}/new"
   run mv -T -- "${candidate}" "${RUN_DIR}/snapshot.db"
   run write_file "${RUN_DIR}/revision" <<<"${revision}"
   if [[ "${origin}" != "${DATA_DIR}/etcd" ]]; then

@@ -41,7 +41,7 @@ select_restore_source() {
     SOURCE='local'
   elif [[ -n "${OPTIONS[--from]:-}" ]]; then
     SOURCE='backup' BACKUP_FILE="${OPTIONS[--from]}"
-  elif has_marker_file id && ! is_one_of "$(<"${RUN_DIR}/source")" "${DATA_DIR}/etcd" "${planned_file}"; then
+  elif has_recovery_file id && ! is_one_of "$(<"${RUN_DIR}/source")" "${DATA_DIR}/etcd" "${planned_file}"; then
     SOURCE='backup' BACKUP_FILE=$(<"${RUN_DIR}/source") # the --from of an earlier attempt
   elif [[ -n "${planned_file}" && "${planned_source}" == 'local' ]] && ! is_file_system_responding "${planned_file}"; then
     warn "${planned_file} is ignored, because its file system does not respond"
@@ -75,11 +75,10 @@ require_no_other_etcd_running() {
 # Succeeds if an earlier recovery with this bundle has started the Control Plane and was not rolled back. The snapshot
 # that the inventory names is then older than this host's data, and is no longer used.
 has_earlier_recovery_started_cluster() {
-  local directory stage
-  for directory in "plan-recovery/${PLAN}"-*; do
-    if has_any_file "${directory}"/{undone,quorum-intact} || has_finished_job "${directory}" undo; then continue; fi
-    stage=$(get_recovery_stage "${directory}") || abort # the stage, unlike the state, ignores later recoveries
-    if is_one_of "${stage}" started finished; then return 0; fi
+  local RUN_DIR
+  for RUN_DIR in "plan-recovery/${PLAN}"-*; do
+    if has_recovery_file undone || has_recorded_step undo || has_recorded_step quorum-intact; then continue; fi
+    if has_started_restored_cluster; then return 0; fi
   done
   return 1
 }

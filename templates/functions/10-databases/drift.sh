@@ -4,12 +4,12 @@
 
 # Succeeds if the restored etcd data may lack changes that the old cluster made. Works only on the recovery host.
 may_have_missed_changes() {
-  has_marker_file from-backup || { has_marker_file source && ! is_restored_data_current; }
+  has_recorded_step from-backup || { has_recovery_file source && ! is_restored_data_current; }
 }
 
 # Prints a phrase for warnings, such as "after the backup": the period whose changes the restored etcd data lacks.
 describe_time_of_missed_changes() {
-  if has_marker_file from-backup; then echo 'after the backup'; else echo "while ${RECOVERY_HOST} was cut off"; fi
+  if has_recorded_step from-backup; then echo 'after the backup'; else echo "while ${RECOVERY_HOST} was cut off"; fi
 }
 
 # Prints the databases that are deployed but unknown to the Control Plane.
@@ -81,7 +81,7 @@ report_unknown_databases() {
 # Warns about every difference between the restored backup and the databases that are really deployed.
 report_database_drift() {
   local known database lost
-  create_marker_file from-backup
+  record_step from-backup
   report_unknown_databases
   if ! known=$(list_databases); then
     warn "could not check that the databases in the backup have their data on ${HOST}. Verification will try again"
@@ -106,11 +106,11 @@ is_deleted_since_backup() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"
   local created restored deployed stopped
-  has_marker_file from-backup || return 1
+  has_recorded_step from-backup || return 1
   # A database that was created after etcd was restored, for example from pgBackRest, cannot be in the backup.
   created=$(jq -r .created_at "${directory}/database.json") || abort
   created=$(date -d "${created}" +%s) || abort
-  restored=$(get_modification_time "${RUN_DIR}/from-backup") || abort
+  restored=$(get_step_time from-backup) || abort
   ((created < restored)) || return 1
   is_true '.instances // [] | all(.state == "stopped")' "${directory}/database.json" || return 1
   deployed=$(list_deployed_databases) || abort

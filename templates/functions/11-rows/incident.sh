@@ -18,7 +18,7 @@ get_incident_age() {
 # recoveries were attempted in the 24 hours before, the earliest attempt counts.
 get_incident_start() {
   local current first file began
-  if has_marker_file id; then
+  if has_recovery_file id; then
     current=$(get_modification_time "${RUN_DIR}/id") || return
   else
     current=$(date +%s) || return

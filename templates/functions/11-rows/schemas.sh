@@ -17,5 +17,6 @@ read_schema_differences() {
   instances=$(jq -r '.[]' <<<"${primaries}") || return
   ask_instances 30 "${database}" "${database_name}" "${instances}" schema "${SQL_DESCRIBE_SCHEMA}" \
     | jq -ce --argjson primaries "${primaries}" 'select(all(.schema)) as $answers
-      | {schemas: [$primaries | to_entries[] | {node: .key} + $answers[.value].schema]}' | jq_compare_schemas -r
+      | {schemas: [$primaries | to_entries[] | {node: .key} + $answers[.value].schema]}' | jq_compare_schemas -c \
+    | jq_describe_schema_differences -r
 }

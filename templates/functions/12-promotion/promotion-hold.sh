@@ -15,7 +15,7 @@ block_unsafe_promotions() {
   lost_hosts="${lost_hosts// /,}"
   nodes=$(get_nodes_with_replicas)
   if [[ -z "${nodes}" ]]; then return 0; fi
-  if ! has_marker_file nodes; then record_restored_leaders <<<"${nodes}"; fi
+  if ! has_recovery_file nodes; then record_restored_leaders <<<"${nodes}"; fi
   while read -r node; do
     leader_host=$(jq -r '.leader as $leader | .instances[] | select(.id == $leader).host' <<<"${node}")
     if [[ "${RESTORE[rule]}" == 'hold-all' ]]; then

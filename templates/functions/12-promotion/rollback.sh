@@ -11,8 +11,8 @@
 select_instances_to_stop() {
   local current=''
   OUTDATED=''
-  if ! has_marker_file nodes; then return 0; fi
-  if has_marker_file outdated; then
+  if ! has_recovery_file nodes; then return 0; fi
+  if has_recovery_file outdated; then
     OUTDATED=$(<"${RUN_DIR}/outdated")
     return
   fi

@@ -35,6 +35,10 @@ require_no_split_cluster() {
       die 78 "${host} is not a voting member, so a recovery may be unfinished" \
         'finish that recovery with recover.sh, from the bundle that began it'
     fi
+    if may_lead_other_cluster "${host}"; then
+      die 75 "could not tell whether ${host} serves the same cluster as this host" \
+        "run this script again in a minute. If ${host} still hangs, stop its Control Plane or power it off"
+    fi
     if [[ "${STATE_OF["${host}"]}" != 'serving' ]]; then continue; fi
     other=$(ETCDCTL_ENDPOINTS="${CLIENT_URL_OF["${host}"]}" get_recovery_id_from_etcd) \
       || die 75 "could not tell whether ${host} serves the same cluster as this host" \
@@ -46,12 +50,23 @@ require_no_split_cluster() {
   done
 }
 
+# Succeeds if a server has not shown a leader in the latest probe, but may just be slow, and may belong to another
+# cluster. A server that lists this host as a voting member belongs to this cluster.
+may_lead_other_cluster() {
+  local host="$1"
+  case "${STATE_OF["${host}"]}:${HAS_LEADER_OF["${host}"]}" in
+    unknown:*) return 0 ;;
+    running:silent) ! is_listed "${HOST}" "${VOTERS_OF["${host}"]}" ;;
+    *) return 1 ;;
+  esac
+}
+
 # Writes a new recovery ID to etcd, for replacing a host in a cluster that has kept its quorum.
 publish_replacement_recovery_id() {
   local recovery_id
   recovery_id=$(generate_recovery_id)
   run mkdir -p -- "${RUN_DIR}"
-  create_marker_file quorum-intact # Tells later scripts that there is nothing to roll back or resume here.
+  record_step quorum-intact # Tells later scripts that there is nothing to roll back or resume here.
   record_preexisting_failures
   # Change: etcdctl put plan-recovery ...
   run etcdctl_timed put plan-recovery "${recovery_id}"

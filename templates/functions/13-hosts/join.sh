@@ -29,7 +29,7 @@ require_host_not_registered() {
 prepare_host_to_join_as_new() {
   begin_or_resume_recovery
   record_machine_id
-  create_marker_file cleared
+  record_step cleared
   set_aside "$@"
   enable_sync_writes_for_credentials
 }

@@ -18,7 +18,7 @@ send_database_update() {
   if [[ -z "${task}" ]]; then
     if ! is_cancelling "${database}"; then require_no_promotion_hold "${database}" "${directory}/${kind}.json"; fi
     require_unchanged_spec "${database}"
-    # Rarely: --cancel-task is given
+    # Rarely: --cancel-task
     if is_cancelling "${database}"; then cancel_stuck_tasks "${database}"; fi
     # Rarely: the last update was cancelled
     record_cancelled_task_resources "${database}"

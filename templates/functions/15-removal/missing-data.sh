@@ -23,7 +23,7 @@ require_all_instances_lost() {
 # --data-lost. A new machine needs no confirmation during its recovery. Afterwards it does, because it has data to lose.
 require_data_lost_for_good() {
   local database unconfirmed=''
-  if has_marker_file new-machine && ! is_recovery_in_state finished; then return 0; fi
+  if has_recorded_step new-machine && ! is_recovery_in_state finished; then return 0; fi
   for database in "$@"; do
     if ! is_listed "${database}" "${OPTIONS['--data-lost']:-}"; then unconfirmed+="${unconfirmed:+,}${database}"; fi
   done

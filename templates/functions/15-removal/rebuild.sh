@@ -10,7 +10,7 @@ get_node_to_rebuild() {
   local database="$1"
   local node
   node=$(get_nodes_in_option --rebuild "${database}")
-  if [[ -n "${node}" ]] && ! has_marker_file "dropped.${database}.${node}"; then echo "${node}"; fi
+  if [[ -n "${node}" ]] && ! has_recovery_file "dropped.${database}.${node}"; then echo "${node}"; fi
 }
 
 # Warns that --rebuild is ignored for a node that this recovery has already rebuilt. Operators rerun the same command
@@ -30,7 +30,7 @@ is_node_dumped_and_removed() {
   local database="$1" node="$2"
   local hosts
   hosts=$(get_node_hosts "${database}" "${node}") || abort
-  [[ -z "${hosts}" ]] && has_marker_file "dumped.${database}.${node}"
+  [[ -z "${hosts}" ]] && has_recovery_file "dumped.${database}.${node}"
 }
 
 # Exits unless the node that --rebuild names can be dumped, dropped and copied again from another node.

@@ -155,7 +155,7 @@ plan_host_removal() {
     --arg accepted "${OPTIONS['--accept-divergence']:-}" "${directory}/request.json" \
     | jq_plan_removal -c >"${directory}/removal-plan.json"
   read_removal_plan "${database}" .request >"${directory}/removal.json"
-  # Rarely: --rebuild is given
+  # Rarely: --rebuild
   if [[ -n "${rebuilt}" ]]; then
     require_rebuildable_node "${database}" "${rebuilt}"
   else
@@ -303,7 +303,7 @@ remove_hosts_from_database() {
   for action in ${actions}; do
     case "${action}" in
       dump)
-        # Rarely: --rebuild is given
+        # Rarely: --rebuild
         dump_node_before_rebuild "${database}"
         ;;
       repair) repair_surviving_nodes "${database}" ;;

@@ -12,15 +12,14 @@
 record_voting_members() {
   local voters
   voters=$(list_voting_members | sort) || die_etcd_unreadable
-  if ! has_marker_file started || are_voters_recorded "${voters}"; then return 0; fi
+  if ! has_recorded_step started || are_voters_recorded "${voters}"; then return 0; fi
   run write_file "${RUN_DIR}/voters" <<<"${voters}"
-  create_marker_file voters
 }
 
 # Succeeds if record_voting_members has saved exactly these voting members of etcd.
 are_voters_recorded() {
   local voters="$1"
-  has_marker_file voters && has_same_items "$(<"${RUN_DIR}/voters")" "${voters}"
+  has_recovery_file voters && has_same_items "$(<"${RUN_DIR}/voters")" "${voters}"
 }
 
 # Prints how many seconds are left until Patroni's outdated list of etcd members expires, or 0 if that list is no risk.
@@ -50,8 +49,8 @@ may_patroni_lack_members() {
   local host
   local -a members
   mapfile -t members <<<"${voters}"
-  if [[ "${HOST}" != "${RECOVERY_HOST}" ]] || ! has_marker_file started || ((${#members[@]} < 3)); then return 1; fi
-  if ! has_marker_file voters && is_recovery_in_state finished; then return 1; fi # finished by an earlier release
+  if [[ "${HOST}" != "${RECOVERY_HOST}" ]] || ! has_recorded_step started || ((${#members[@]} < 3)); then return 1; fi
+  if ! has_recovery_file voters && is_recovery_in_state finished; then return 1; fi # finished by an earlier release
   if ! are_voters_recorded "${voters}"; then return 0; fi
   if ((${#members[@]} < 5)); then members=("${HOST}"); fi
   for host in "${members[@]%% *}"; do

@@ -7,9 +7,10 @@
 # after the last restart.
 get_seconds_until_leases_expire() {
   local records="$1"
-  local ttl marker modified now age restarted=0 margin=2
+  local ttl marker modified now age restarted margin=2
   ttl=$(jq '[.patroni | to_entries[] | select(.key | endswith("/config")) | .value.ttl // 30] | max // 0' <<<"${records}")
-  for marker in "${RUN_DIR}/started" "${RUN_DIR}"/restarted.*; do
+  restarted=$(get_step_time started)
+  for marker in "${RUN_DIR}"/restarted.*; do
     if [[ ! -e "${marker}" ]]; then continue; fi
     modified=$(date -r "${marker}" +%s)
     if ((modified > restarted)); then restarted="${modified}"; fi

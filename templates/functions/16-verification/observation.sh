@@ -83,11 +83,11 @@ run_verification_query_round() {
 compare_node_metadata_and_schemas() {
   local database="$1" bulk="$2"
   local drift differences id
-  drift=$(jq_find_metadata_drift -c <<<"${bulk}") && differences=$(jq_compare_schemas -r <<<"${bulk}") || return
+  drift=$(jq_find_metadata_drift -c <<<"${bulk}") && differences=$(jq_compare_schemas -c <<<"${bulk}") || return
   echo "{\"drift\": ${drift}}"
   if [[ -z "${differences}" ]]; then return 0; fi
   id=$(get_approval_id "${database}" "${differences}") || return
-  jq -Rsc --arg id "${id}" '{schema_differences: (. / "\n")[:-1], schema_id: $id}' <<<"${differences}"
+  jq -sc --arg id "${id}" '{schema_differences: ., schema_id: $id}' <<<"${differences}"
 }
 
 # Prints the possible reasons why these instances have not answered: an operator has stopped them, their data directory

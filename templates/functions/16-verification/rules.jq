@@ -13,6 +13,7 @@
 include "etcd-servers";
 include "failovers";
 include "reasons";
+include "schema-difference";
 
 # Returns a finding with the text "cause: remedy" if the condition holds, or else nothing.
 def rule($rule; $status; condition; cause; remedy):
@@ -257,15 +258,24 @@ def saved_warning_rules($notes): ($notes[] | rule("repair-note"; "repair"; . != 
   rule("repair-note"; "repair"; $notes != []; "when you have dealt with the warnings above (see Repairing a node in databases.md), "
     + "delete \(.run.data_dir)/plan-recovery/repairs/\(.id)"; empty);
 
+# Whether the operator has approved a difference between the schemas. etcd has each approved difference as a
+# line of JSON. Earlier releases stored the sentence that is built here, so that sentence must not change.
+def is_approved_difference($approved):
+  ((if .part == "" then .object else "the \(.part) of \(.object)" end) + " is "
+    + (.variants | map("\(.value // "missing") on \(.nodes | join(" and "))") | join(", but "))) as $sentence
+  | tojson as $line | any($approved[]; . == $line or . == $sentence);
+
 # Reports differences between the nodes' schemas. Verification looks twice before it reports a difference,
 # because a migration may still be replicating.
 def schema_rules($primaries):
-  ([.schema_differences[]?] - .accepted_differences) as $new | .run.approved as $approved
+  .accepted_differences as $accepted | .run.approved as $approved
+  | [.schema_differences[]? | select(is_approved_difference($accepted) | not)] as $new
   | if all($primaries[]; .has_schema) | not then
       rule("schema-unknown"; "unknown"; true; "the schemas of its nodes could not be read"; "plan-recovery/log says why")
     elif $new == [] then empty
-    elif IN(.schema_id; $approved[]) then {action: "approve \(.schema_id) \(.schema_differences | join("\n") | @base64)"}
-    else ($new[:10][], ($new[10:] | select(. != []) | "and \(length) more differences"),
+    elif IN(.schema_id; $approved[]) then
+      {action: "approve \(.schema_id) \(.schema_differences | map(tojson) | join("\n") | @base64)"}
+    else (($new[:10][] | describe_difference), ($new[10:] | select(. != []) | "and \(length) more differences"),
         "make the schemas equal (see Schemas differ in databases.md). If they differ on purpose, run bash recover.sh --approve \(.schema_id)")
       as $text | rule("schemas-differ"; "repair"; true; $text; empty)
       + {about: $new, settles: (.earlier_differences == null)} end;

@@ -78,8 +78,8 @@ inspect_databases() {
   voters=$(list_voting_members) || die_etcd_unreadable
   unknown_for=$(get_seconds_until_members_are_known "${voters}" "${records}")
   restart=$(describe_how_to_restart_instance INSTANCE)
-  if has_marker_file failed-before; then failed=$(<"${RUN_DIR}/failed-before"); fi
-  if has_marker_file from-backup; then source='backup'; fi
+  if has_recovery_file failed-before; then failed=$(<"${RUN_DIR}/failed-before"); fi
+  if has_recorded_step from-backup; then source='backup'; fi
   cache_instance_credentials "${records}"
   context=$(jq_build_context -c --arg purpose "${purpose}" --arg host "${HOST}" --arg data_dir "${DATA_DIR}" \
     --arg voters "${voters}" --arg restart "${restart}" --arg source "${source}" \
@@ -125,7 +125,7 @@ run_verification_actions() {
         run etcdctl_timed del "plan-recovery/repairs/${argument}"
         ;;
       approve)
-        # Rarely: --approve is given
+        # Rarely: --approve
         accept_schema_differences "${database}" "${argument}"
         ;;
       restart)

@@ -212,7 +212,7 @@ record_new_nodes_as_complete() {
   local nodes
   nodes=$(read_current_action '.nodes[]')
   if should_open_unchecked "${database}" "${nodes}"; then
-    # Rarely: --open-node is given
+    # Rarely: --open-node
     record_unchecked_nodes "${database}" "${nodes}"
   elif [[ -n "${nodes}" ]] && ! retry_once save_node_metadata "${database}" >/dev/null; then
     warn "could not record the new nodes of database ${database} as complete. Take a backup, which records those nodes as complete"

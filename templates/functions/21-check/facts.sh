@@ -19,7 +19,7 @@ describe_restore_plan_facts() {
   earlier=$(describe_earlier_attempt)
   databases=$(describe_nodes_in_restore_data)
   now=$(date +%s)
-  if has_generated_config . && ! has_marker_file new-machine; then is_new='false'; fi
+  if has_generated_config . && ! has_recorded_step new-machine; then is_new='false'; fi
   if [[ -e plan-recovery/leader-seen ]]; then leader_seen=$(<plan-recovery/leader-seen); fi
   printf '%s\n' "${backup}" "${earlier}" "${databases}" "${extras[@]}" | jq_collect_facts -sc \
     --arg host "${HOST}" --arg bundle "${PLAN}" --arg recovery "${RUN_DIR##*/}" --arg progress "${progress}" \
@@ -50,7 +50,7 @@ describe_hosts() {
     if [[ "${host}" == "${HOST}" ]]; then
       state="${OWN_STATE}"
       if has_own_address_changed; then marks+=' moved'; fi
-    elif [[ "${state}" == 'unreachable' ]] && has_marker_file id; then
+    elif [[ "${state}" == 'unreachable' ]] && has_recovery_file id; then
       service_state=$(probe_remote_control_plane "${host}")
     fi
     if [[ "${service_state}" == 'stopped' ]]; then marks+=' stopped'; fi
@@ -104,9 +104,9 @@ describe_earlier_attempt() {
   if [[ ! -d "${RUN_DIR}" ]]; then return 0; fi
   plan=$(get_restore_plan_field '{promotion, steps}')
   if [[ "${SOURCE}" == 'restored' ]]; then source=$(<"${RUN_DIR}/source") revision=$(<"${RUN_DIR}/revision"); fi
-  if has_marker_file current; then current=$(<"${RUN_DIR}/current"); fi
-  if has_marker_file hold-promotions; then markers+=' hold-promotions'; fi
-  if has_marker_file old-logins; then markers+=' old-logins'; fi
+  if has_recovery_file current; then current=$(<"${RUN_DIR}/current"); fi
+  if has_recovery_file hold-promotions; then markers+=' hold-promotions'; fi
+  if has_recovery_file old-logins; then markers+=' old-logins'; fi
   jq_describe_earlier_attempt -nc --argjson plan "${plan:-null}" --arg source "${source}" --arg revision "${revision}" \
     --arg current "${current}" --arg markers "${markers}"
 }

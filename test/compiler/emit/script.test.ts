@@ -81,7 +81,7 @@ test('IPv6 addresses are bracketed in URLs, and nowhere else', () => {
   const [host, ...others] = plan.cluster.hosts;
   if (host === undefined) throw new Error('no host');
   const hosts = [{ ...host, addresses: ['2001:db8::1'] as const }, ...others];
-  const text = getScript({ ...plan, cluster: { ...plan.cluster, hosts } }, 's-1/4-start.sh');
+  const text = getScript({ ...plan, cluster: { ...plan.cluster, hosts } }, 's-1/8-verify.sh');
   expect(text).toContain("API_URL='http://[2001:db8::1]:3000'");
   expect(text).toContain("ADDRESS='2001:db8::1'");
 });
@@ -175,6 +175,16 @@ test.each(['1-prepare', '2-restore', '3-rewrite', '4-start'])(
     expect(last).toBeLessThan(lines.length / 2);
   },
 );
+
+test('phases 1 to 4 stay short enough to review, because only check.sh probes the other servers', () => {
+  const phases = ['1-prepare', '2-restore', '3-rewrite', '4-start'].map((name) =>
+    getScript(planOf(three), `s-1/${name}.sh`),
+  );
+  const countLines = (text = '') => text.split('\n').length - 1;
+  expect(countLines(phases[0])).toBeLessThanOrEqual(3500);
+  expect(countLines(phases.join(''))).toBeLessThanOrEqual(11_000);
+  expect(phases.join('')).not.toContain('probe_server');
+});
 
 test('headings belong to no digest, whether the script was just emitted or is read again', () => {
   const text = getScript(planOf(three), 's-1/2-restore.sh');

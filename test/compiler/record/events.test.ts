@@ -166,3 +166,10 @@ test('one log can have an earlier release, events, and an event of a later relea
     'Quorum and the API were back, 5 s after phase 1 began',
   ]);
 });
+
+test('the record names the restore plan that was applied, so that it can be matched with an approval', () => {
+  const plan = ['plan', { checksum: '5eed', rule: 'hold-all', steps: 'swap-data' }] as const;
+  const timeline = read(stamp(run('prepare', null, plan), run('prepare', 0, plan)));
+  expect(timeline.restorePlans).toMatchObject([{ host: 'a', text: '5eed' }]);
+  expect(formatTimeline(timeline)).toMatch(/Restore plans that were applied[^#]*5eed/u);
+});

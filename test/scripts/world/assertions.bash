@@ -27,7 +27,13 @@ fingerprint() {
     find disk -mindepth 1 -printf '%p|%y|%m|%u|%g|%l\n' | sort
     find disk -type f -print0 | sort -z | xargs -0 sha256sum
     find state -type f -print0 | sort -z | xargs -0 sha256sum
+    find disk -name steps | sort | while IFS= read -r file; do list_recorded_steps "${file}" | sed "s|^|step ${file%/*} |"; done
   )
+}
+
+# list_recorded_steps FILE prints the steps that count as finished in that record.
+list_recorded_steps() {
+  if [[ -e "$1" ]]; then awk '{ last[$1] = $2 } END { for (step in last) if (last[step] + 0) print step }' "$1" | sort; fi
 }
 
 # Prints the fingerprint of a host's disk, without plan-recovery/ and Docker's files.
@@ -42,8 +48,8 @@ data_tree() {
 
 # Reduces a fingerprint to what must be the same however often a script was interrupted.
 lasting() {
-  grep -vE -e 'plan-recovery/(log|[^/]*/(restore-plan\.json|prepare\.[^/]*\.done))(\||$)|/attempt-|plan-recovery/snapshots|/specs/' \
-    -e '(/|-)join\.[^/]*\.done(\||$)' -e '  state/(members/|job|names|(task|boot)-number)' \
+  grep -vE -e 'plan-recovery/(log|[^/]*/(restore-plan\.json|steps))(\||$)|/attempt-|plan-recovery/snapshots|/specs/' \
+    -e '^step .* (client-)?join(-[^ ]*)?$' -e '  state/(members/|job|names|(task|boot)-number)' \
     -e '  state/(host/[^/]*/(seen|container|api|joined|forced-mode|cluster|swarm-next)|service/[^/]*/task)'
 }
 

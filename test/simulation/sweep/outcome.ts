@@ -27,7 +27,7 @@ const stateWithValue =
 
 /** What a second attempt may leave besides its result. Its plan differs, because it starts from what the first has done. */
 const leftovers =
-  /plan-recovery\/log$|\/attempt-\d|\.(old|new|~\d+~)$|\.done$|\/restore-plan\.json$|\/restarted\.|\/new\/member\//u;
+  /plan-recovery\/log$|\/attempt-\d|\.(old|new|~\d+~)$|\/steps$|\/restore-plan\.json$|\/restarted\.|\/new\/member\//u;
 
 /** The Control Plane treats this file as missing. A second attempt to join sets the first attempt's copy aside. */
 const isPlaceholder = (file: string) =>

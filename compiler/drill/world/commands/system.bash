@@ -5,7 +5,7 @@
 is_mutation() {
   local argument
   if [[ "${COMMAND} ${1:-}" == 'ss --kill' ]]; then return 0; fi
-  [[ "${COMMAND}" =~ ^(mv|cp|ln|rm|rmdir|mkdir|chmod|chown|chattr|chcon|touch|rsync)$ ]] || return 1
+  [[ "${COMMAND}" =~ ^(mv|cp|ln|rm|rmdir|mkdir|chmod|chown|chattr|chcon|tee|touch|rsync)$ ]] || return 1
   # A script's scratch files under /dev are in memory, so writing them does not count as a change.
   if [[ "${*: -1}" == /dev/* && "${COMMAND}" != mv && "${COMMAND}" != rm ]]; then return 1; fi
   for argument in "$@"; do

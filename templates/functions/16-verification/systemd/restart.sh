@@ -9,5 +9,5 @@ restart_own_control_plane() {
   run systemctl restart "${SERVICE}"
   wait_for_service "${SERVICE}" "${DEADLINE_API}" "the API of ${HOST}" serving probe_api "${API_URL}"
   wait_for_healthy_hosts "${HOST}"
-  create_marker_file "restarted.${HOST}"
+  touch_recovery_file "restarted.${HOST}"
 }

@@ -1,5 +1,5 @@
-# Safety checks for phases 1 to 4. Each compares the current state with the restore plan, and stops the script if they
-# differ. They never change the restore plan: only a new run of check.sh does that.
+# The guards of phases 2 to 4, which start check.sh with --before. Each guard compares one fact with the restore plan,
+# and stops the phase if the fact has changed. A guard never changes the plan: only a new run of phase 1 does that.
 
 # Exits unless phase 1 ran in the last hour and since the last boot, the Control Plane is still stopped, the original
 # data is unchanged, and this is the only recovery. Also loads the restore plan that phase 1 has applied.
@@ -23,14 +23,11 @@ require_restore_plan_still_valid() {
   require_no_concurrent_recovery
 }
 
-# Locks etcd's database file until the script exits. etcd needs the same lock, so it cannot start on that file
-# meanwhile.
+# Locks etcd's database file. etcd needs the same lock, so it cannot start on that file. The calling phase has opened
+# the file as descriptor 6, so the lock lasts until that phase exits.
 lock_etcd_database() {
   local file="$1"
-  local descriptor
-  if [[ ! -e "${file}" ]]; then return; fi
-  exec {descriptor}<"${file}"
-  if ! take_lock "${DEADLINE_STOP}" "${descriptor}"; then
+  if [[ -e "${file}" ]] && ! take_lock "${DEADLINE_STOP}" 6; then
     die 78 "a process has ${DATA_DIR}/${file} open" 'stop that process (fuser -v lists it), then run this script again'
   fi
 }
@@ -54,14 +51,14 @@ probe_surviving_server() {
   if is_listening "${PEER_URL_OF["${host}"]}"; then echo running; else probe_remote_control_plane "${host}"; fi
 }
 
-# Exits unless the other servers still have no leader and no majority, and none has newer data. Each of phases 2 to 4
-# repeats this check, because a fenced host may have come back.
+# Exits unless the other servers still have no leader and no majority, and none has newer data. A fenced host may have
+# come back since phase 1. If a server has a leader, the calling phase saves that evidence of a partition to disk.
 # The argument is the connection timeout, usually 0.3 s to keep the outage short. It is omitted just before other hosts
 # can reach the restored data. The default timeout is longer, so TCP has time to resend a lost packet.
 require_no_other_cluster() {
   local seconds="${1:-}" revision
   assess_quorum_of_servers "${OTHER_SERVERS[*]}" "${seconds}"
-  if [[ "${QUORUM_VERDICT}" == 'kept' ]]; then record_old_cluster_leader "${RESTORE[currentRevision]:-}"; fi
+  if [[ "${QUORUM_VERDICT}" == 'kept' ]]; then echo "${RESTORE[currentRevision]:-}" >"${SCRATCH}/leader-seen"; fi
   require_no_etcd_leader
   require_no_majority 'power them off and run this script again, or return to the old cluster with rollback.sh'
   if has_started_restored_cluster; then return 0; fi
@@ -73,54 +70,21 @@ require_no_other_cluster() {
   fi
 }
 
-# Writes a marker file which says that the old cluster has had a leader without this host. The file is needed because
-# the operator may power that leader off, and no later probe would see it. The argument is the revision of this host's
-# etcd data. A dry run writes the file only if its restore plan may be applied later: with --save-plan, or under an
-# interactive recover.sh.
-record_old_cluster_leader() {
-  local revision="$1"
-  if [[ -z "${revision}" ]]; then return 0; fi
-  if is_dry_run && [[ -z "${OPTIONS['--save-plan']:-}" ]] && ! can_prompt_operator; then return 0; fi
-  run mkdir -p -- plan-recovery
-  run write_file plan-recovery/leader-seen <<<"${revision}"
-}
-
 # Succeeds if the restore plan treats this host's etcd data as current, although the old cluster has gone on without it.
-# The evidence is the marker file of record_old_cluster_leader. It counts only until this host's revision has risen.
+# The evidence is the file plan-recovery/leader-seen. It counts only until this host's revision has risen.
 has_seen_old_cluster_leader() {
   [[ -n "${RESTORE[currentRevision]:-}" && -e plan-recovery/leader-seen ]] \
     && ((RESTORE[currentRevision] <= $(<plan-recovery/leader-seen)))
 }
 
-# Exits if this host's etcd has a leader again. Saving a large snapshot takes minutes, and a returning server may have
-# restored quorum meanwhile. If the local etcd does not answer, this checks the fenced servers instead. It exits if any
-# of them is back, because that server may have restored quorum.
-require_local_etcd_still_leaderless() {
-  local has_leader absent host listening
-  local -a peer_urls=()
-  has_leader=$(probe_etcd_has_leader "${CLIENT_URL}")
-  if [[ "${has_leader}" == 'yes' ]]; then
-    die 78 "${HOST} has an etcd leader again: quorum is not lost" 'start the hosts that are still down'
-  elif [[ "${has_leader}" == 'silent' ]]; then
-    absent=$(get_other_servers_in_state unreachable)
-    for host in ${absent}; do peer_urls+=("${PEER_URL_OF["${host}"]}"); done
-    listening=$(get_listening_endpoints 0.3 "${peer_urls[@]}")
-    if [[ -n "${listening}" ]]; then exit_for_stale_plan "a fenced server is listening at ${listening%%$'\n'*}"; fi
+# Exits unless the previous script has finished, and the restored data is still in place.
+require_previous_phase_done() {
+  local job="$1" script="$2"
+  if ! has_recorded_step "${job}"; then die 78 "${script} has not finished" "run ${script} first"; fi
+  if ! is_original_etcd_moved_aside; then
+    die 78 'the original etcd/ has been moved back since phase 2' "run ${PREPARE_SCRIPT} again"
+  elif [[ ! -d etcd/member/wal ]]; then
+    die 78 'the restored etcd/ is missing or incomplete' \
+      "roll back with rollback.sh, then run ${PREPARE_SCRIPT} again"
   fi
-}
-
-# Exits unless two runs of check.sh have found the same situation. The arguments are the restore plans of both runs.
-require_unchanged_situation() {
-  local old_plan="$1" new_plan="$2"
-  local change
-  change=$(jq_compare_facts -nr "${old_plan}" "${new_plan}")
-  if [[ -n "${change}" ]]; then exit_for_stale_plan "${change}"; fi
-}
-
-# Exits because the restore plan is out of date. An interactive recover.sh then makes a new plan for confirmation.
-exit_for_stale_plan() {
-  local change="$1" fix='run this script again'
-  if can_prompt_operator && ! is_dry_run; then exit_to_confirm_again "${change}"; fi
-  if [[ -n "${OPTIONS[--plan]:-}" ]]; then fix='save a new plan with --save-plan FILE. The work done so far is kept'; fi
-  die 75 "this has changed since the restore plan was made: ${change}" "${fix}"
 }
