@@ -25,7 +25,8 @@ choose_swarm_action() {
     return
   fi
   require_swarm_manager
-  SWARM_ACTION=$(get_swarm_action)
+  if ! wait "${MANAGER_COUNT_PID}"; then count_other_managers >"${SCRATCH}/managers"; fi # this time, an error is shown
+  SWARM_ACTION=$(get_swarm_action "$(<"${SCRATCH}/managers")")
   if [[ "${SWARM_ACTION}" == 'force' ]]; then
     require_safe_to_force_new_cluster
     if can_prompt_operator; then return; fi # the confirmation prompt already warns of the restart
@@ -35,6 +36,14 @@ choose_swarm_action() {
     require_no_other_recovery_in_swarm
     require_service_or_stack_file
   fi
+}
+
+# Starts to count the Swarm's other managers in the background, for choose_swarm_action. The wait for a lost manager then
+# overlaps the wait for a lost etcd member, which shortens the outage.
+start_counting_managers() {
+  local DOCKER_INFO
+  { DOCKER_INFO=$(docker_once info --format '{{json .}}') && count_other_managers; } >"${SCRATCH}/managers" 2>/dev/null &
+  MANAGER_COUNT_PID="$!"
 }
 
 # Refuses to create a Swarm while the old Swarm's files exist. After --force-new-cluster has failed, Docker can report
@@ -71,10 +80,11 @@ require_swarm_manager() {
   esac
 }
 
-# Prints `keep` if the Swarm has a leader or elects one, or `force` if it needs --force-new-cluster.
+# Prints `keep` if the Swarm has a leader or elects one, or `force` if it needs --force-new-cluster. `counts` is the
+# output of count_other_managers.
 get_swarm_action() {
-  local counts reachable others leader
-  counts=$(count_other_managers)
+  local counts="$1"
+  local reachable others leader
   read -r reachable others <<<"${counts}"
   if ((others == 0)); then
     leader=$(probe_swarm_leader)
