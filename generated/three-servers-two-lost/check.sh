@@ -149,6 +149,7 @@ preflight() {
   select_restore_source 'local' '' ''
   require_valid_fenced_option "${BACKUP_VOTERS}"
   require_recoverable_host "${CREDENTIALS_DIR}"
+  start_counting_managers
   assess_quorum_of_servers "${SERVERS[*]}"
   OWN_STATE="${STATE_OF["${HOST}"]}"
   record_evidence_of_partition
@@ -2195,6 +2196,246 @@ jq_describe_planned_container() {
       }' "$@"
 }
 
+# ==== 8. Swarm ========================================================================================================
+# Gives the Swarm a leader again or creates a new one, and brings the other hosts back into it. A rollback restores
+# etcd's data, but does not undo these changes to the Swarm.
+#
+# Sets: MANAGER_COUNT_PID, STACK_SOURCE, SWARM_ACTION, SWARM_SETTINGS
+# State in plan-recovery/, on disk or in etcd: snapshots
+
+# == force-new-cluster.sh
+
+# Exits unless this machine manages a Swarm that has a leader and no other recovery in progress, or can safely force a
+# new Swarm cluster, or needs a new Swarm and has a stack file for it.
+# Sets SWARM_ACTION to what phase 1 must do to get a Swarm with a leader:
+#   keep      nothing
+#   force     run docker swarm init --force-new-cluster
+#   create    create an empty Swarm, if there is none, and deploy the stack file
+#   replace   leave the Swarm and create an empty Swarm, because this machine's address has changed
+choose_swarm_action() {
+  local node_state
+  load_docker_info
+  load_swarm_settings
+  node_state=$(get_docker_info .Swarm.LocalNodeState)
+  if [[ "${node_state}" == 'inactive' ]]; then
+    require_no_leftover_swarm_state
+    SWARM_ACTION='create'
+    # Rarely: this machine has no Swarm or no stack
+    require_usable_stack_file 'this machine is not in a Swarm'
+    report_new_swarm_settings
+    return
+  elif has_stale_swarm_address; then
+    SWARM_ACTION='replace'
+    # Rarely: this host has moved
+    require_usable_stack_file 'this machine needs a new Swarm because its address has changed'
+    report_new_swarm_settings
+    return
+  fi
+  require_swarm_manager
+  if ! wait "${MANAGER_COUNT_PID}"; then count_other_managers >"${SCRATCH}/managers"; fi # this time, an error is shown
+  SWARM_ACTION=$(get_swarm_action "$(<"${SCRATCH}/managers")")
+  if [[ "${SWARM_ACTION}" == 'force' ]]; then
+    require_safe_to_force_new_cluster
+    if can_prompt_operator; then return; fi # the confirmation prompt already warns of the restart
+    if is_run_by_recover_sh; then inform_once "Forcing a new Swarm cluster restarts this host's containers" && return; fi
+    warn "forcing a new Swarm cluster restarts this host's containers. Its databases stay down until etcd is back, so run phases 1 to 4 without a pause"
+  else
+    require_no_other_recovery_in_swarm
+    require_service_or_stack_file
+  fi
+}
+
+# Starts to count the Swarm's other managers in the background, for choose_swarm_action. The wait for a lost manager then
+# overlaps the wait for a lost etcd member, which shortens the outage.
+start_counting_managers() {
+  local DOCKER_INFO
+  { DOCKER_INFO=$(docker_once info --format '{{json .}}') && count_other_managers; } >"${SCRATCH}/managers" 2>/dev/null &
+  MANAGER_COUNT_PID="$!"
+}
+
+# Refuses to create a Swarm while the old Swarm's files exist. After --force-new-cluster has failed, Docker can report
+# no Swarm although those files are intact. A deliberate "docker swarm leave" would have deleted them.
+require_no_leftover_swarm_state() {
+  local docker_root
+  docker_root=$(get_docker_info .DockerRootDir)
+  if [[ -s "${docker_root}/swarm/docker-state.json" ]]; then
+    die 75 "Docker reports no Swarm, but ${docker_root}/swarm still has the files of a Swarm" \
+      "systemctl restart docker, then run this script again. Only if Docker still reports no Swarm, rename ${docker_root}/swarm. This script then creates a new Swarm"
+  fi
+}
+
+require_swarm_manager() {
+  local fields node_state is_manager error
+  local start_over='docker swarm leave --force, then run this script again: it creates a new Swarm and keeps the data'
+  fields=$(get_docker_info '.Swarm | "\(.LocalNodeState) \(.ControlAvailable) \(.Error // "")"')
+  read -r node_state is_manager error <<<"${fields}"
+  case "${node_state}:${is_manager}" in
+    active:true | pending:true) ;;
+    locked:*) die 78 "this machine's Swarm is locked" 'docker swarm unlock, then run this script again' ;;
+    pending:*)
+      die 75 'this machine is still connecting to its Swarm' \
+        "run this script again in a minute. If no manager is left: ${start_over}"
+      ;;
+    active:*)
+      die 78 'this machine is a Swarm worker' \
+        "on a manager: docker node promote. If no manager is left: ${start_over}"
+      ;;
+    *)
+      die 78 "this machine's Swarm is in state ${node_state}: ${error}" \
+        "check the clock (date), then systemctl restart docker. If that does not help: ${start_over}"
+      ;;
+  esac
+}
+
+# Prints `keep` if the Swarm has a leader or elects one, or `force` if it needs --force-new-cluster. `counts` is the
+# output of count_other_managers.
+get_swarm_action() {
+  local counts="$1"
+  local reachable others leader
+  read -r reachable others <<<"${counts}"
+  if ((others == 0)); then
+    leader=$(probe_swarm_leader)
+    if [[ "${leader}" == 'elected' ]]; then echo keep; else echo force; fi
+  elif ! is_manager_majority "${reachable}" "${others}"; then
+    echo force
+  else
+    wait_for "${DEADLINE_SWARM}" "a Swarm leader, with ${reachable} of the ${others} other managers up" \
+      'restart Docker on each manager. Or stop Docker on the other managers, so that this script forces a new Swarm cluster here' elected probe_swarm_leader
+    echo keep
+  fi
+}
+
+# Exits unless the Swarm has kept its quorum since phase 1. The Swarm can lose quorum a second time: a lost manager
+# returns, regains its vote, and then fails again.
+require_swarm_quorum() {
+  local counts reachable others
+  load_docker_info
+  counts=$(count_other_managers)
+  read -r reachable others <<<"${counts}"
+  if ! is_manager_majority "${reachable}" "${others}"; then
+    die 78 "the Swarm has lost quorum since phase 1: ${reachable} of its ${others} other managers are up" \
+      "run ${PREPARE_SCRIPT} again; it forces a new Swarm cluster and keeps the work done so far"
+  fi
+}
+
+# Succeeds if this machine is a Swarm manager that cannot reach enough other managers to form a majority.
+has_too_few_managers() {
+  local DOCKER_INFO counts
+  DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>/dev/null) || return 1 # require_swarm_leader reports that
+  is_true .Swarm.ControlAvailable <<<"${DOCKER_INFO}" || return 1
+  counts=$(count_other_managers) || abort
+  ! is_manager_majority "${counts% *}" "${counts#* }"
+}
+
+# Exits unless the Swarm has a leader and a majority of its managers. Without a working Swarm, the Control Plane cannot
+# update a database.
+require_working_swarm() {
+  if has_started_restored_cluster && has_too_few_managers; then
+    die 75 'the Swarm has lost its quorum again' \
+      'start its other managers, or wait a minute and run recover.sh again, which will force a new Swarm cluster'
+  fi
+  require_swarm_leader
+}
+
+# Prints how many of the other managers are reachable, and how many there are. This tests their ports, because for half
+# a minute after losing quorum, Docker still answers as if it had a leader.
+count_other_managers() {
+  local listing reachable
+  local -a other_managers
+  # shellcheck disable=SC2016  # a jq variable
+  listing=$(get_docker_info '.Swarm | .NodeID as $own
+    | [.RemoteManagers[]? | select(.NodeID != $own).Addr] | join(" ")') || return
+  read -ra other_managers <<<"${listing}"
+  reachable=$(get_listening_endpoints 1.3 "${other_managers[@]}" | wc -l) || return # allows for one lost packet
+  echo "${reachable} ${#other_managers[@]}"
+}
+
+# Succeeds if this manager and the other reachable managers together are a majority of the Swarm's managers.
+is_manager_majority() {
+  local reachable="$1" others="$2"
+  ((2 * (reachable + 1) > others + 1))
+}
+
+# Exits unless it is safe to force a new Swarm cluster: autolock is off, and the disk has room for a new Raft log.
+# On an autolocked Swarm, --force-new-cluster makes Docker leave the Swarm and remove every container on the machine.
+require_safe_to_force_new_cluster() {
+  local docker_root free=''
+  docker_root=$(get_docker_info .DockerRootDir)
+  if [[ -d "${docker_root}" ]]; then free=$(get_free_space "${docker_root}"); fi
+  if [[ -n "${free}" ]] && ((free < 200 * 1024)); then
+    die 75 "forcing a new Swarm cluster needs 200 MB, but ${docker_root} has $((free / 1024)) MB free" \
+      'make room, for example by truncating a container log, then run this script again'
+  elif [[ ! -r "${docker_root}/swarm/certificates/swarm-node.key" ]] \
+    || [[ ! -r "${docker_root}/swarm/docker-state.json" ]]; then
+    die 78 "cannot read the Swarm's state in ${docker_root}/swarm" \
+      'make sure that the Swarm is not autolocked, and force a new Swarm cluster yourself: docker swarm init --force-new-cluster; then run this script again'
+  elif has_match ENCRYPTED "${docker_root}/swarm/certificates/swarm-node.key"; then
+    die 78 'this Swarm is autolocked, so --force-new-cluster would remove every container' \
+      'if most managers are up, run: docker swarm update --autolock=false. If they are lost: docker swarm leave --force. Then run this script again'
+  fi
+}
+
+require_no_other_recovery_in_swarm() {
+  local own_node recoveries
+  own_node=$(get_docker_info .Swarm.NodeID)
+  recoveries=$(get_swarm_nodes | jq -r --arg own "${own_node}" '.[] | select(.ID != $own and .Status.State != "down")
+    | "\(.Spec.Labels["plan.recovery"] | strings) on node \(.ID)"')
+  if [[ -n "${recoveries}" ]]; then
+    die 78 "another host of this Swarm is being recovered: ${recoveries}" \
+      'finish the recovery on that host; if it is already over: docker node update --label-rm plan.recovery NODE'
+  fi
+}
+
+# Checks that the Control Plane's Swarm service is fully deployed, or else that there is a stack file to deploy it from.
+require_service_or_stack_file() {
+  local existing
+  existing=$(get_service_names)
+  if has_recorded_step deploying || ! is_listed "${SERVICE}" "${existing}"; then
+    SWARM_ACTION='create'
+    # Rarely: this machine has no Swarm or no stack
+    require_usable_stack_file "the Swarm has no complete stack with service ${SERVICE}"
+  fi
+}
+
+# Prints the options that make "docker swarm init --force-new-cluster" keep the Swarm's network settings, on one line.
+list_force_new_cluster_options() {
+  local docker_root="$1"
+  local address interface
+  address=$(get_docker_info .Swarm.NodeAddr)
+  if [[ -z "${address}" ]]; then address=$(get_advertise_address); fi
+  interface=$(get_address_behind_nat "${address}")
+  {
+    jq_force_new_cluster_addresses -r --arg address "${address}" --arg interface "${interface}" \
+      "${docker_root}/swarm/docker-state.json"
+    get_swarm_setting '{dataPathPort, addressPools, subnetSize}' | jq_swarm_init_options -r # Docker keeps the rest
+  } | paste -sd ' '
+}
+
+# Prints the IP address for Docker to advertise, because Docker accepts no host name. This host's name may resolve only
+# to loopback, as on Debian. In that case, prints the local address from which this machine reaches a server.
+get_advertise_address() {
+  local address ip_addresses ip_address
+  for address in "${ADDRESS}" "${SERVER_ADDRESSES[@]}"; do
+    ip_addresses=$(get_ip_addresses "${address}")
+    for ip_address in ${ip_addresses}; do
+      if [[ "${ip_address}" == 127.* && "${ip_address}" != "${ADDRESS}" ]]; then continue; fi
+      if [[ "${address}" == "${ADDRESS}" ]]; then
+        echo "${ip_address}"
+      else
+        get_source_address "${ip_address}"
+      fi
+      return
+    done
+  done
+  die 78 "${ADDRESS} resolves to no routable address" 'correct /etc/hosts, then run this script again'
+}
+
+# Prints the local IP address that this machine uses to reach the given IP address.
+get_source_address() {
+  local ip_address="$1"
+  ip -o route get "${ip_address}" | sed -n 's/.* src \([^ ]*\).*/\1/p'
+}
+
 # ==== 6. Quorum =======================================================================================================
 
 # == quorum.sh
@@ -2820,234 +3061,6 @@ require_no_newer_backup() {
 }
 
 # ==== 8. Swarm ========================================================================================================
-# Gives the Swarm a leader again or creates a new one, and brings the other hosts back into it. A rollback restores
-# etcd's data, but does not undo these changes to the Swarm.
-#
-# Sets: STACK_SOURCE, SWARM_ACTION, SWARM_SETTINGS
-# State in plan-recovery/, on disk or in etcd: snapshots
-
-# == force-new-cluster.sh
-
-# Exits unless this machine manages a Swarm that has a leader and no other recovery in progress, or can safely force a
-# new Swarm cluster, or needs a new Swarm and has a stack file for it.
-# Sets SWARM_ACTION to what phase 1 must do to get a Swarm with a leader:
-#   keep      nothing
-#   force     run docker swarm init --force-new-cluster
-#   create    create an empty Swarm, if there is none, and deploy the stack file
-#   replace   leave the Swarm and create an empty Swarm, because this machine's address has changed
-choose_swarm_action() {
-  local node_state
-  load_docker_info
-  load_swarm_settings
-  node_state=$(get_docker_info .Swarm.LocalNodeState)
-  if [[ "${node_state}" == 'inactive' ]]; then
-    require_no_leftover_swarm_state
-    SWARM_ACTION='create'
-    # Rarely: this machine has no Swarm or no stack
-    require_usable_stack_file 'this machine is not in a Swarm'
-    report_new_swarm_settings
-    return
-  elif has_stale_swarm_address; then
-    SWARM_ACTION='replace'
-    # Rarely: this host has moved
-    require_usable_stack_file 'this machine needs a new Swarm because its address has changed'
-    report_new_swarm_settings
-    return
-  fi
-  require_swarm_manager
-  SWARM_ACTION=$(get_swarm_action)
-  if [[ "${SWARM_ACTION}" == 'force' ]]; then
-    require_safe_to_force_new_cluster
-    if can_prompt_operator; then return; fi # the confirmation prompt already warns of the restart
-    if is_run_by_recover_sh; then inform_once "Forcing a new Swarm cluster restarts this host's containers" && return; fi
-    warn "forcing a new Swarm cluster restarts this host's containers. Its databases stay down until etcd is back, so run phases 1 to 4 without a pause"
-  else
-    require_no_other_recovery_in_swarm
-    require_service_or_stack_file
-  fi
-}
-
-# Refuses to create a Swarm while the old Swarm's files exist. After --force-new-cluster has failed, Docker can report
-# no Swarm although those files are intact. A deliberate "docker swarm leave" would have deleted them.
-require_no_leftover_swarm_state() {
-  local docker_root
-  docker_root=$(get_docker_info .DockerRootDir)
-  if [[ -s "${docker_root}/swarm/docker-state.json" ]]; then
-    die 75 "Docker reports no Swarm, but ${docker_root}/swarm still has the files of a Swarm" \
-      "systemctl restart docker, then run this script again. Only if Docker still reports no Swarm, rename ${docker_root}/swarm. This script then creates a new Swarm"
-  fi
-}
-
-require_swarm_manager() {
-  local fields node_state is_manager error
-  local start_over='docker swarm leave --force, then run this script again: it creates a new Swarm and keeps the data'
-  fields=$(get_docker_info '.Swarm | "\(.LocalNodeState) \(.ControlAvailable) \(.Error // "")"')
-  read -r node_state is_manager error <<<"${fields}"
-  case "${node_state}:${is_manager}" in
-    active:true | pending:true) ;;
-    locked:*) die 78 "this machine's Swarm is locked" 'docker swarm unlock, then run this script again' ;;
-    pending:*)
-      die 75 'this machine is still connecting to its Swarm' \
-        "run this script again in a minute. If no manager is left: ${start_over}"
-      ;;
-    active:*)
-      die 78 'this machine is a Swarm worker' \
-        "on a manager: docker node promote. If no manager is left: ${start_over}"
-      ;;
-    *)
-      die 78 "this machine's Swarm is in state ${node_state}: ${error}" \
-        "check the clock (date), then systemctl restart docker. If that does not help: ${start_over}"
-      ;;
-  esac
-}
-
-# Prints `keep` if the Swarm has a leader or elects one, or `force` if it needs --force-new-cluster.
-get_swarm_action() {
-  local counts reachable others leader
-  counts=$(count_other_managers)
-  read -r reachable others <<<"${counts}"
-  if ((others == 0)); then
-    leader=$(probe_swarm_leader)
-    if [[ "${leader}" == 'elected' ]]; then echo keep; else echo force; fi
-  elif ! is_manager_majority "${reachable}" "${others}"; then
-    echo force
-  else
-    wait_for "${DEADLINE_SWARM}" "a Swarm leader, with ${reachable} of the ${others} other managers up" \
-      'restart Docker on each manager. Or stop Docker on the other managers, so that this script forces a new Swarm cluster here' elected probe_swarm_leader
-    echo keep
-  fi
-}
-
-# Exits unless the Swarm has kept its quorum since phase 1. The Swarm can lose quorum a second time: a lost manager
-# returns, regains its vote, and then fails again.
-require_swarm_quorum() {
-  local counts reachable others
-  load_docker_info
-  counts=$(count_other_managers)
-  read -r reachable others <<<"${counts}"
-  if ! is_manager_majority "${reachable}" "${others}"; then
-    die 78 "the Swarm has lost quorum since phase 1: ${reachable} of its ${others} other managers are up" \
-      "run ${PREPARE_SCRIPT} again; it forces a new Swarm cluster and keeps the work done so far"
-  fi
-}
-
-# Succeeds if this machine is a Swarm manager that cannot reach enough other managers to form a majority.
-has_too_few_managers() {
-  local DOCKER_INFO counts
-  DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>/dev/null) || return 1 # require_swarm_leader reports that
-  is_true .Swarm.ControlAvailable <<<"${DOCKER_INFO}" || return 1
-  counts=$(count_other_managers) || abort
-  ! is_manager_majority "${counts% *}" "${counts#* }"
-}
-
-# Exits unless the Swarm has a leader and a majority of its managers. Without a working Swarm, the Control Plane cannot
-# update a database.
-require_working_swarm() {
-  if has_started_restored_cluster && has_too_few_managers; then
-    die 75 'the Swarm has lost its quorum again' \
-      'start its other managers, or wait a minute and run recover.sh again, which will force a new Swarm cluster'
-  fi
-  require_swarm_leader
-}
-
-# Prints how many of the other managers are reachable, and how many there are. This tests their ports, because for half
-# a minute after losing quorum, Docker still answers as if it had a leader.
-count_other_managers() {
-  local listing reachable
-  local -a other_managers
-  # shellcheck disable=SC2016  # a jq variable
-  listing=$(get_docker_info '.Swarm | .NodeID as $own
-    | [.RemoteManagers[]? | select(.NodeID != $own).Addr] | join(" ")') || return
-  read -ra other_managers <<<"${listing}"
-  reachable=$(get_listening_endpoints 1.3 "${other_managers[@]}" | wc -l) || return # allows for one lost packet
-  echo "${reachable} ${#other_managers[@]}"
-}
-
-# Succeeds if this manager and the other reachable managers together are a majority of the Swarm's managers.
-is_manager_majority() {
-  local reachable="$1" others="$2"
-  ((2 * (reachable + 1) > others + 1))
-}
-
-# Exits unless it is safe to force a new Swarm cluster: autolock is off, and the disk has room for a new Raft log.
-# On an autolocked Swarm, --force-new-cluster makes Docker leave the Swarm and remove every container on the machine.
-require_safe_to_force_new_cluster() {
-  local docker_root free=''
-  docker_root=$(get_docker_info .DockerRootDir)
-  if [[ -d "${docker_root}" ]]; then free=$(get_free_space "${docker_root}"); fi
-  if [[ -n "${free}" ]] && ((free < 200 * 1024)); then
-    die 75 "forcing a new Swarm cluster needs 200 MB, but ${docker_root} has $((free / 1024)) MB free" \
-      'make room, for example by truncating a container log, then run this script again'
-  elif [[ ! -r "${docker_root}/swarm/certificates/swarm-node.key" ]] \
-    || [[ ! -r "${docker_root}/swarm/docker-state.json" ]]; then
-    die 78 "cannot read the Swarm's state in ${docker_root}/swarm" \
-      'make sure that the Swarm is not autolocked, and force a new Swarm cluster yourself: docker swarm init --force-new-cluster; then run this script again'
-  elif has_match ENCRYPTED "${docker_root}/swarm/certificates/swarm-node.key"; then
-    die 78 'this Swarm is autolocked, so --force-new-cluster would remove every container' \
-      'if most managers are up, run: docker swarm update --autolock=false. If they are lost: docker swarm leave --force. Then run this script again'
-  fi
-}
-
-require_no_other_recovery_in_swarm() {
-  local own_node recoveries
-  own_node=$(get_docker_info .Swarm.NodeID)
-  recoveries=$(get_swarm_nodes | jq -r --arg own "${own_node}" '.[] | select(.ID != $own and .Status.State != "down")
-    | "\(.Spec.Labels["plan.recovery"] | strings) on node \(.ID)"')
-  if [[ -n "${recoveries}" ]]; then
-    die 78 "another host of this Swarm is being recovered: ${recoveries}" \
-      'finish the recovery on that host; if it is already over: docker node update --label-rm plan.recovery NODE'
-  fi
-}
-
-# Checks that the Control Plane's Swarm service is fully deployed, or else that there is a stack file to deploy it from.
-require_service_or_stack_file() {
-  local existing
-  existing=$(get_service_names)
-  if has_recorded_step deploying || ! is_listed "${SERVICE}" "${existing}"; then
-    SWARM_ACTION='create'
-    # Rarely: this machine has no Swarm or no stack
-    require_usable_stack_file "the Swarm has no complete stack with service ${SERVICE}"
-  fi
-}
-
-# Prints the options that make "docker swarm init --force-new-cluster" keep the Swarm's network settings, on one line.
-list_force_new_cluster_options() {
-  local docker_root="$1"
-  local address interface
-  address=$(get_docker_info .Swarm.NodeAddr)
-  if [[ -z "${address}" ]]; then address=$(get_advertise_address); fi
-  interface=$(get_address_behind_nat "${address}")
-  {
-    jq_force_new_cluster_addresses -r --arg address "${address}" --arg interface "${interface}" \
-      "${docker_root}/swarm/docker-state.json"
-    get_swarm_setting '{dataPathPort, addressPools, subnetSize}' | jq_swarm_init_options -r # Docker keeps the rest
-  } | paste -sd ' '
-}
-
-# Prints the IP address for Docker to advertise, because Docker accepts no host name. This host's name may resolve only
-# to loopback, as on Debian. In that case, prints the local address from which this machine reaches a server.
-get_advertise_address() {
-  local address ip_addresses ip_address
-  for address in "${ADDRESS}" "${SERVER_ADDRESSES[@]}"; do
-    ip_addresses=$(get_ip_addresses "${address}")
-    for ip_address in ${ip_addresses}; do
-      if [[ "${ip_address}" == 127.* && "${ip_address}" != "${ADDRESS}" ]]; then continue; fi
-      if [[ "${address}" == "${ADDRESS}" ]]; then
-        echo "${ip_address}"
-      else
-        get_source_address "${ip_address}"
-      fi
-      return
-    done
-  done
-  die 78 "${ADDRESS} resolves to no routable address" 'correct /etc/hosts, then run this script again'
-}
-
-# Prints the local IP address that this machine uses to reach the given IP address.
-get_source_address() {
-  local ip_address="$1"
-  ip -o route get "${ip_address}" | sed -n 's/.* src \([^ ]*\).*/\1/p'
-}
 
 # == settings.sh
 # Carries a Swarm's ports, address pool and other settings over to a new Swarm. Firewalls and routes depend on them.
@@ -5152,13 +5165,11 @@ start_heartbeat() {
   export PLAN_HEARTBEAT_FD
 }
 
-# Kills the process that prints "Still working", and waits for it to exit. Watches /proc/PID/cwd, which disappears as
-# soon as the process exits. /proc/PID itself can remain for seconds, until init reaps the process.
+# Kills the process that prints "Still working", and waits for it to exit.
 stop_heartbeat() {
-  local deadline=$((SECONDS + 3))
   if [[ -z "${HEARTBEAT_PID:-}" ]]; then return 0; fi
   kill -KILL "${HEARTBEAT_PID}"
-  while [[ -e "/proc/${HEARTBEAT_PID}/cwd" ]] && ((SECONDS < deadline)); do :; done
+  wait_for_killed_processes "${HEARTBEAT_PID}"
 }
 
 # Prints "Still working" after every 15 s of silence. Reads events from standard input: `output` resets the timer, and
@@ -5589,6 +5600,16 @@ stop_background_jobs() {
   if ((${#pids[@]} == 0)); then return 0; fi
   kill -TERM "${pids[@]}"
   kill -CONT "${pids[@]}"
+  wait_for_killed_processes "${pids[@]}"
+}
+
+# Waits up to 3 s until the given processes have exited. Watches /proc/PID/cwd, which disappears as soon as a process
+# exits. /proc/PID itself can remain for seconds, until init reaps the process.
+wait_for_killed_processes() {
+  local pid deadline=$((SECONDS + 3))
+  for pid in "$@"; do
+    while [[ -e "/proc/${pid}/cwd" ]] && ((SECONDS < deadline)); do :; done
+  done
 }
 
 # Suspends a process and its descendants, and prints their IDs. The descendants of a child script are skipped, because

@@ -62,11 +62,11 @@
 #       docker kill <container>  (of control-plane_host-1)  @kill_control_plane_containers:5
 #   scale_down_hosts:
 #       docker service scale {control-plane_host-2,control-plane_host-3}=0  @scale_down_hosts:7
+#   flag_recovery_in_progress:
+#       docker node update --availability active --label-add plan.recovery=<recovery> <node>  @flag_recovery_in_progress:6
 #   stop_database_containers:  [if the Swarm has no leader]
 #       docker exec ... <container> sh -c ... pg_ctl stop --mode fast ...  (each Postgres on host-1; immediate if a replica hangs, or a primary after its checkpoint)  @stop_database_container:13
 #       docker kill <container>  (once its Postgres has stopped)  @stop_database_container:16
-#   record_phase_1_complete:
-#       docker node update --availability active --label-add plan.recovery=<recovery> <node>  @flag_recovery_in_progress:6
 #   ONLY ON RARER PATHS
 #   prepare_snapshot:  [rarely, if a backup is restored]
 #       etcd --data-dir $RUN_DIR/copy ... --force-new-cluster ...  (on a copy of etcd/, on loopback only)  [if no backup is restored]  @snapshot_local_etcd_data:8
@@ -158,9 +158,9 @@ readonly -a CHANGES=(
   'stop_old_etcd_member|||  docker service scale control-plane_host-1=0'
   'stop_old_etcd_member|||  docker kill <container>  (of control-plane_host-1)'
   'scale_down_hosts|||  docker service scale {control-plane_host-2,control-plane_host-3}=0'
+  'flag_recovery_in_progress|||  docker node update --availability active --label-add plan.recovery=<recovery> <node>'
   'stop_database_containers||  [if the Swarm has no leader]|  docker exec ... <container> sh -c ... pg_ctl stop --mode fast ...  (each Postgres on host-1; immediate if a replica hangs, or a primary after its checkpoint)'
   'stop_database_containers||  [if the Swarm has no leader]|  docker kill <container>  (once its Postgres has stopped)'
-  'record_phase_1_complete|||  docker node update --availability active --label-add plan.recovery=<recovery> <node>'
   'prepare_snapshot||  [rarely, if a backup is restored]|  etcd --data-dir %{RUN_DIR}/copy ... --force-new-cluster ...  (on a copy of etcd/, on loopback only)  [if no backup is restored]'
 )
 declare IRREVERSIBLE='docker swarm init --force-new-cluster, if the Swarm has lost quorum, which restarts every container on this host.'
@@ -213,13 +213,15 @@ apply() {
   if is_planned create-swarm; then run_rare_step new-swarm create-swarm; fi
   step "1.3 Stop ${SERVICE}" stop_old_etcd_member
   step "1.3 Keep the other servers stopped: ${OTHER_SERVERS[*]}" scale_down_hosts "${OTHER_SERVERS[@]}"
+  step '1.3 Label this host as recovering' flag_recovery_in_progress "${RUN_DIR##*/}"
+  # Postgres stops last. Swarm restarts it 6 s later, and if etcd is not back by then, Patroni waits another 8 s.
   if is_planned force-new-cluster; then
     # When: the Swarm has no leader
     step '1.3 Shut down Postgres on this host, before Docker kills it' stop_database_containers
   fi
   if is_planned set-address; then run_rare_step new-address set-address; fi
   if is_planned install-credentials; then run_rare_step from-backup install-credentials; fi
-  step '1.3 Label this host as recovering, and record that the plan has been applied' record_phase_1_complete
+  step '1.3 Record that the plan has been applied' save_phase_1_checkpoint
 }
 
 # Warns that every container on this host restarts, if the restore plan forces a new Swarm cluster or leaves the Swarm.
@@ -313,11 +315,6 @@ stop_old_etcd_member() {
   run write_file "${RUN_DIR}/fates" <<<"${RESTORE[decisions]}"
   stop_service
   if is_planned save-snapshot; then require_snapshot_up_to_date; fi
-}
-
-record_phase_1_complete() {
-  flag_recovery_in_progress "${RUN_DIR##*/}"
-  save_phase_1_checkpoint
 }
 
 # ---- functions
@@ -2532,13 +2529,11 @@ start_heartbeat() {
   export PLAN_HEARTBEAT_FD
 }
 
-# Kills the process that prints "Still working", and waits for it to exit. Watches /proc/PID/cwd, which disappears as
-# soon as the process exits. /proc/PID itself can remain for seconds, until init reaps the process.
+# Kills the process that prints "Still working", and waits for it to exit.
 stop_heartbeat() {
-  local deadline=$((SECONDS + 3))
   if [[ -z "${HEARTBEAT_PID:-}" ]]; then return 0; fi
   kill -KILL "${HEARTBEAT_PID}"
-  while [[ -e "/proc/${HEARTBEAT_PID}/cwd" ]] && ((SECONDS < deadline)); do :; done
+  wait_for_killed_processes "${HEARTBEAT_PID}"
 }
 
 # Prints "Still working" after every 15 s of silence. Reads events from standard input: `output` resets the timer, and
@@ -2931,6 +2926,16 @@ stop_background_jobs() {
   if ((${#pids[@]} == 0)); then return 0; fi
   kill -TERM "${pids[@]}"
   kill -CONT "${pids[@]}"
+  wait_for_killed_processes "${pids[@]}"
+}
+
+# Waits up to 3 s until the given processes have exited. Watches /proc/PID/cwd, which disappears as soon as a process
+# exits. /proc/PID itself can remain for seconds, until init reaps the process.
+wait_for_killed_processes() {
+  local pid deadline=$((SECONDS + 3))
+  for pid in "$@"; do
+    while [[ -e "/proc/${pid}/cwd" ]] && ((SECONDS < deadline)); do :; done
+  done
 }
 
 # Suspends a process and its descendants, and prints their IDs. The descendants of a child script are skipped, because

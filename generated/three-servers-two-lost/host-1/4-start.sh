@@ -2070,13 +2070,11 @@ start_heartbeat() {
   export PLAN_HEARTBEAT_FD
 }
 
-# Kills the process that prints "Still working", and waits for it to exit. Watches /proc/PID/cwd, which disappears as
-# soon as the process exits. /proc/PID itself can remain for seconds, until init reaps the process.
+# Kills the process that prints "Still working", and waits for it to exit.
 stop_heartbeat() {
-  local deadline=$((SECONDS + 3))
   if [[ -z "${HEARTBEAT_PID:-}" ]]; then return 0; fi
   kill -KILL "${HEARTBEAT_PID}"
-  while [[ -e "/proc/${HEARTBEAT_PID}/cwd" ]] && ((SECONDS < deadline)); do :; done
+  wait_for_killed_processes "${HEARTBEAT_PID}"
 }
 
 # Prints "Still working" after every 15 s of silence. Reads events from standard input: `output` resets the timer, and
@@ -2401,6 +2399,16 @@ stop_background_jobs() {
   if ((${#pids[@]} == 0)); then return 0; fi
   kill -TERM "${pids[@]}"
   kill -CONT "${pids[@]}"
+  wait_for_killed_processes "${pids[@]}"
+}
+
+# Waits up to 3 s until the given processes have exited. Watches /proc/PID/cwd, which disappears as soon as a process
+# exits. /proc/PID itself can remain for seconds, until init reaps the process.
+wait_for_killed_processes() {
+  local pid deadline=$((SECONDS + 3))
+  for pid in "$@"; do
+    while [[ -e "/proc/${pid}/cwd" ]] && ((SECONDS < deadline)); do :; done
+  done
 }
 
 # Suspends a process and its descendants, and prints their IDs. The descendants of a child script are skipped, because

@@ -11,6 +11,16 @@ stop_background_jobs() {
   if ((${#pids[@]} == 0)); then return 0; fi
   kill -TERM "${pids[@]}"
   kill -CONT "${pids[@]}"
+  wait_for_killed_processes "${pids[@]}"
+}
+
+# Waits up to 3 s until the given processes have exited. Watches /proc/PID/cwd, which disappears as soon as a process
+# exits. /proc/PID itself can remain for seconds, until init reaps the process.
+wait_for_killed_processes() {
+  local pid deadline=$((SECONDS + 3))
+  for pid in "$@"; do
+    while [[ -e "/proc/${pid}/cwd" ]] && ((SECONDS < deadline)); do :; done
+  done
 }
 
 # Suspends a process and its descendants, and prints their IDs. The descendants of a child script are skipped, because
