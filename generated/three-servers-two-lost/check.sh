@@ -914,7 +914,7 @@ find_server_in_restored_cluster() {
 # joined by then, so running phase 4 again is enough. No new recovery is needed.
 is_phase_4_interrupted() {
   if ! is_recovery_in_state started || ! has_recovery_file id || has_finished_phase_4; then return 1; fi
-  [[ ! -d "plan-recovery/joined/$(<"${RUN_DIR}/id")" ]]
+  [[ ! -d "${RUN_DIR%/*}/joined/$(<"${RUN_DIR}/id")" ]]
 }
 
 has_finished_phase_4() { has_recorded_step start; }
@@ -1090,11 +1090,13 @@ has_recorded_step() {
 
 # Reads the record in RUN_DIR into RECORDED, which maps each step to `TIME [RESULT]`. The caller declares that array.
 load_step_record() {
-  local name entry
+  local name='' entry
   RECORDED=()
   load_steps_of_earlier_release || return
   if [[ ! -e "${RUN_DIR}/steps" ]]; then return 0; fi
-  while read -r name entry; do
+  # bash takes a read error for the end of the file, so cat has to tell the two apart.
+  if ! read -r _ 2>/dev/null <"${RUN_DIR}/steps"; then cat -- "${RUN_DIR}/steps" >/dev/null || return; fi
+  while read -r name entry || [[ -n "${name}" ]]; do
     case "${entry}" in
       '') ;; # a power cut has torn this line
       [0-9]*) RECORDED["${name}"]="${entry}" ;;

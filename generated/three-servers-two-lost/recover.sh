@@ -874,10 +874,6 @@ run_script_row() {
   local row="$1"
   local script role flags
   read -r script role _ TARGET _ flags <<<"${row}"
-  # An interrupted phase 4 continues while the cluster is down. The Swarm may have lost its leader in the meantime.
-  if [[ "${role}" == 'start' && -z "${LAST_APPLIED}${FINISHED_PHASES}" ]] && has_started_restored_cluster; then
-    if needs_force_new_cluster; then NEEDS_FORCE_NEW_CLUSTER='yes'; fi
-  fi
   if [[ "${role}" == 're-add' ]]; then
     run_re_add_script "${script}" "${flags}"
   else
@@ -1310,7 +1306,7 @@ finish_with_saved_plan() {
 # Finds out how far the recovery has come on this host. If the restored cluster is up, sets FINISHED_PHASES to the names
 # of the finished phases, so that their dry runs can be skipped.
 # Turns on the option --quorum-intact if a host is being replaced in a cluster that has kept its quorum.
-# Sets NEEDS_FORCE_NEW_CLUSTER if the Swarm has lost its leader since phase 4.
+# Sets NEEDS_FORCE_NEW_CLUSTER if the Swarm has lost its leader since phase 4 began.
 observe_this_host() {
   FINISHED_PHASES='' NEEDS_FORCE_NEW_CLUSTER='no'
   observe_unfinished_join
@@ -1326,6 +1322,8 @@ observe_this_host() {
     if needs_force_new_cluster; then NEEDS_FORCE_NEW_CLUSTER='yes'; fi
     if [[ "${NEEDS_FORCE_NEW_CLUSTER}" == 'no' ]] && has_finished_phase_4; then FINISHED_PHASES+=' start'; fi
     if has_recorded_step clients; then FINISHED_PHASES+=' clients'; fi
+  elif [[ -z "${OPTIONS[--from]:-}${OPTIONS[--incident]:-}" ]] && is_phase_4_interrupted && needs_force_new_cluster; then
+    NEEDS_FORCE_NEW_CLUSTER='yes'
   fi
 }
 
@@ -1481,14 +1479,15 @@ may_need_instances_re_added() {
   if [[ "${HOST}" != "${RECOVERY_HOST}" ]]; then return 1; fi
   [[ -z "${RECORDS}" || -n "${OPTIONS['--writes-paused']:-}${OPTIONS[--database]:-}${OPTIONS[--rebuild]:-}" ]] \
     || [[ -n "${OPTIONS['--data-lost']:-}" ]] || has_any_address_changed \
-    || has_ever_restored_backup
+    || has_ever_recorded_step from-backup
 }
 
-# Succeeds if any recovery on this host has restored a backup.
-has_ever_restored_backup() {
+# Succeeds if any recovery on this host has recorded the given step.
+has_ever_recorded_step() {
+  local name="$1"
   local RUN_DIR
-  for RUN_DIR in "${DATA_DIR_OF["${HOST}"]}/plan-recovery/${CLUSTER}-${HOST}"-*; do
-    if has_recorded_step from-backup; then return 0; fi
+  for RUN_DIR in "${DATA_DIR_OF["${HOST}"]}"/plan-recovery/*-[0-9]*; do
+    if has_recorded_step "${name}"; then return 0; fi
   done
   return 1
 }
@@ -1788,7 +1787,7 @@ set_up_this_server() {
 # Without that record, the old machine may have used cron or taken no backups, so recover.sh installs no timers itself.
 remind_to_set_up_new_machine() {
   if [[ -z "${RECORDS}" || -n "${SET_UP_STATE}" ]] || has_backup_timer; then return 0; fi
-  if has_any_file "${DATA_DIR_OF["${HOST}"]}"/plan-recovery/*-*/{joining,new-machine}; then
+  if has_ever_recorded_step joining || has_ever_recorded_step new-machine; then
     info "Reminder: ${HOST} has no timers for backups and monitoring. Unless cron runs those, run here: bash set-up.sh --apply"
   fi
 }
@@ -1934,7 +1933,7 @@ record_completed_step() {
     prepare | restore | rewrite | install-timer) return ;; # set_up_this_server reports install-timer
     start)
       achievement='restored quorum'
-      if [[ "${NEEDS_FORCE_NEW_CLUSTER}" == 'yes' ]]; then achievement='forced a new Swarm cluster'; fi
+      if [[ "${NEEDS_FORCE_NEW_CLUSTER}" == 'yes' && -n "${FINISHED_PHASES}" ]]; then achievement='forced a new Swarm cluster'; fi
       ;;
     remove)
       achievement="removed ${subject}"
@@ -2112,6 +2111,7 @@ report_progress() {
     && ! is_listed start "${FINISHED_PHASES}" && ! is_healthy_without_recovery; then
     finished=$(list_finished_phases | tail -n 1)
     left='restoring quorum, and all later steps'
+    if [[ "${NEEDS_FORCE_NEW_CLUSTER}" == 'yes' ]]; then left="forcing a new Swarm cluster; ${left}"; fi
   elif [[ "${IS_ANNOUNCED}" == 'yes' ]]; then
     finished=$(list_finished_tasks | join_lines)
     left=$(list_unfinished_tasks | join_lines)
@@ -3323,6 +3323,13 @@ select_current_recovery_dir() {
   if [[ "${RUN_DIR}" != "plan-recovery/${PLAN}"-* ]]; then select_latest_recovery_dir; fi
 }
 
+# Succeeds if phase 4 was interrupted before it allowed this host's Control Plane to start. No other server can have
+# joined by then, so running phase 4 again is enough. No new recovery is needed.
+is_phase_4_interrupted() {
+  if ! is_recovery_in_state started || ! has_recovery_file id || has_finished_phase_4; then return 1; fi
+  [[ ! -d "${RUN_DIR%/*}/joined/$(<"${RUN_DIR}/id")" ]]
+}
+
 has_finished_phase_4() { has_recorded_step start; }
 
 # Extracts the recovery host from a recovery's name or ID, which has the form CLUSTER-HOST-DIGEST-N[.SUFFIX].
@@ -3370,11 +3377,13 @@ has_recorded_step() {
 
 # Reads the record in RUN_DIR into RECORDED, which maps each step to `TIME [RESULT]`. The caller declares that array.
 load_step_record() {
-  local name entry
+  local name='' entry
   RECORDED=()
   load_steps_of_earlier_release || return
   if [[ ! -e "${RUN_DIR}/steps" ]]; then return 0; fi
-  while read -r name entry; do
+  # bash takes a read error for the end of the file, so cat has to tell the two apart.
+  if ! read -r _ 2>/dev/null <"${RUN_DIR}/steps"; then cat -- "${RUN_DIR}/steps" >/dev/null || return; fi
+  while read -r name entry || [[ -n "${name}" ]]; do
     case "${entry}" in
       '') ;; # a power cut has torn this line
       [0-9]*) RECORDED["${name}"]="${entry}" ;;
@@ -3538,15 +3547,6 @@ is_recovery_in_state() {
 
 # Succeeds if the recovery in RUN_DIR cannot be continued: it was rolled back or superseded, or restored nothing.
 is_recovery_abandoned() { is_recovery_in_state rolling-back rolled-back superseded quorum-intact; }
-
-# Succeeds if the furthest stage that the current recovery has reached, such as `restored`, is one of the arguments.
-has_recovery_stage() {
-  local stage
-  stage=$(get_recovery_stage "${RUN_DIR}") || abort
-  is_one_of "${stage}" "$@"
-}
-
-has_started_restored_cluster() { has_recovery_stage started finished; }
 
 # ==== 4. Service ======================================================================================================
 

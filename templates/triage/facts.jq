@@ -47,8 +47,8 @@ def member_state($row; $api):
   | [$client_port, $peer.port, $api.apiPort] as $ports
   | ($metrics | {memberId, raftIndex, committed, keys, databaseBytes}) + {
       etcd: (if $api.api == "200" or $state == "serving" then "leader"
-        elif $metrics.hasLeader == 1 then "unsettled"
         elif $state == "running" and $has_leader == "no" then "no-leader"
+        elif $metrics.hasLeader == 1 then "unsettled"
         elif $state == "running" and $members != null then "peer-only"
         elif any($ports[]; . == null) then
           if any(timed_out("client.\($row)", "peer.\($row)", "api.\($row)"); .) then "none" else "broken" end
@@ -57,7 +57,8 @@ def member_state($row; $api):
         elif $has_certificates | not then "unasked"
         elif timed_out("client.\($row)") or timed_out("member.\($row)") then "mute"
         else "broken" end),
-      detail: first_match("client.\($row)"; "^((?:curl|timeout|.*: connect): .*)"),
+      detail: (first_match("client.\($row)"; "^((?:curl|timeout|.*: connect): .*)")
+        // if $state == "unknown" and $member_list then "no usable response on the etcd peer port" else null end),
       peerPort: $peer.port,
       clusterId: cluster_id("peer.\($row)"),
       revision: ($metrics.revision // [select($state == "running") | $revision | parse_value | numbers][0]),

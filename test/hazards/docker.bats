@@ -5,7 +5,7 @@ load ../scripts/case
 @test "a docker that cannot run is not a reason to revive the Swarm by hand" {
   world_before "${start}"
   fault 'docker node ls*' fail '127 docker: error while loading shared libraries'
-  run_function "${start}" require_swarm_leader
+  run_function "${verify}" require_swarm_leader
   assert_ended 75
   assert_output --partial 'error while loading shared libraries'
   refute_output --partial 'force-new-cluster'

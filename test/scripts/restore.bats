@@ -62,3 +62,14 @@ load case
   fails 78 'address already in use' "${rewrite}"
   applied "${rewrite}"
 }
+
+@test "a check.sh that was copied only in part does not pass for one that has found nothing" {
+  local count
+  world_before "${restore}"
+  cp -a -- "${GENERATED}/${three}" "${GENERATED}/truncated"
+  for count in -1 0; do
+    head -n "${count}" -- "${GENERATED}/${three}/check.sh" >"${GENERATED}/truncated/check.sh"
+    refused_with 69 'check.sh is missing or incomplete' truncated/host-1/2-restore.sh
+    refused_with 69 'check.sh is missing or incomplete' truncated/host-1/1-prepare.sh "${fenced[@]}"
+  done
+}

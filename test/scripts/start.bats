@@ -79,6 +79,22 @@ start_fails() {
   assert_voters host-1
 }
 
+@test "phase 4 forces a new Swarm cluster only if it is told to, and only if the Swarm still needs that" {
+  local host
+  world_before "${start}"
+  killed_at 'docker service *control-plane_host-1*' "${start}"
+  fails 75 'it does not need --force-new-cluster' "${start}" --force-new-cluster
+  for host in host-2 host-3; do set_state "node/$(get_state "host/${host}/node")/role" manager; done
+  set_state host/host-1/swarm leaderless
+  reboot_host host-1
+  refused 75 'the Swarm has lost its quorum again' "${start}"
+  recover host-1 --status
+  assert_output --partial 'Unfinished: forcing a new Swarm cluster'
+  recovered host-1 'Next: host-2/6-reattach.sh'
+  assert_ran 'docker swarm init --force-new-cluster'
+  assert_output --partial 'Done: restored quorum'
+}
+
 @test "phase 4, when it is terminated, stops the promote script that it has started" {
   world_before "${start}"
   mkdir "${WORLD}/tmp/databases"
@@ -86,7 +102,8 @@ start_fails() {
 trap 'echo "promote script stopped"; exit 143' TERM
 until compgen -G '/dev/shm/plan.*/child-script.promote' >/dev/null; do :; done
 kill -TERM "${PPID}"
-while ((SECONDS < 10)); do :; done
+main() { while ((SECONDS < 10)); do :; done; }
+main "$@"
 STUB
   run_function "${start}" 'run_promote_script --apply'
   assert_ended 143

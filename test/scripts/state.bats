@@ -93,6 +93,11 @@ ROWS
   done
 }
 
+@test "a record that cannot be read is not taken for an empty one" {
+  mkdir -p plan-1/steps
+  run ! get_recovery_state plan-1
+}
+
 @test "an open gate proves a start only on the recovery host" {
   mkdir -p plan-1/before/etcd joined/plan-1.ab
   echo plan-1.ab >plan-1/id

@@ -11,7 +11,7 @@ export const triageOptions: readonly Option[] = [
   option('--json', 'print the result as JSON, and the report on standard error'),
   option(
     '--limit N',
-    'wait up to N seconds for every probe (default: 2 for the network, 25 for local checks)',
+    'wait up to N seconds for each request or check (default: 2 for the network, 25 for local checks)',
   ),
   option(
     '--deep DIR',

@@ -726,11 +726,13 @@ get_current_recovery_dir() {
 
 # Reads the record in RUN_DIR into RECORDED, which maps each step to `TIME [RESULT]`. The caller declares that array.
 load_step_record() {
-  local name entry
+  local name='' entry
   RECORDED=()
   load_steps_of_earlier_release || return
   if [[ ! -e "${RUN_DIR}/steps" ]]; then return 0; fi
-  while read -r name entry; do
+  # bash takes a read error for the end of the file, so cat has to tell the two apart.
+  if ! read -r _ 2>/dev/null <"${RUN_DIR}/steps"; then cat -- "${RUN_DIR}/steps" >/dev/null || return; fi
+  while read -r name entry || [[ -n "${name}" ]]; do
     case "${entry}" in
       '') ;; # a power cut has torn this line
       [0-9]*) RECORDED["${name}"]="${entry}" ;;

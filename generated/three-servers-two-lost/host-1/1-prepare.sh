@@ -1414,8 +1414,7 @@ stage_restored_data() {
 # ==== 6. Quorum =======================================================================================================
 
 # == stale-plan.sh
-# Stops phases 1 to 4 if the restore plan no longer fits. The phases do not examine the cluster themselves. Each begins
-# by running check.sh, which is read-only.
+# Stops phases 1 to 4 if the restore plan no longer fits. Each phase begins by running check.sh, which is read-only.
 
 # Exits if this host's etcd has a leader again. Saving a large snapshot takes minutes, and a returning server may have
 # restored quorum meanwhile. If the local etcd does not answer, this checks the fenced servers instead. It exits if any
@@ -1849,11 +1848,13 @@ has_started_restored_cluster() { has_recovery_stage started finished; }
 
 # Reads the record in RUN_DIR into RECORDED, which maps each step to `TIME [RESULT]`. The caller declares that array.
 load_step_record() {
-  local name entry
+  local name='' entry
   RECORDED=()
   load_steps_of_earlier_release || return
   if [[ ! -e "${RUN_DIR}/steps" ]]; then return 0; fi
-  while read -r name entry; do
+  # bash takes a read error for the end of the file, so cat has to tell the two apart.
+  if ! read -r _ 2>/dev/null <"${RUN_DIR}/steps"; then cat -- "${RUN_DIR}/steps" >/dev/null || return; fi
+  while read -r name entry || [[ -n "${name}" ]]; do
     case "${entry}" in
       '') ;; # a power cut has torn this line
       [0-9]*) RECORDED["${name}"]="${entry}" ;;
@@ -2196,6 +2197,9 @@ die_offering_backups() {
 run_child_script() {
   local name="$1" script="$2" arguments=("${@:3}")
   local pid_file="${SHARED_SCRATCH}/child-script.${name}" status=0
+  if [[ ! -f "${script}" ]] || ! has_match -xF 'main "$@"' -- "${script}"; then # without its last line, it would just exit
+    die 69 "${script} is missing or incomplete" 'copy the reviewed bundle again'
+  fi
   PLAN_LOCK_FD="${LOCK_FD}" bash "${script}" "${arguments[@]}" <&0 &
   echo "$!" >"${pid_file}"
   wait "$!" || status=$?
@@ -2209,7 +2213,6 @@ run_bundle_script() {
   local name="${1##*/}" script="${SELF%/*/*}/$1" arguments=("${@:2}")
   local given status=0
   local -a options=()
-  if [[ ! -f "${script}" ]]; then die 69 "${script} is missing" 'copy the reviewed bundle again'; fi
   given=$(list_given_options --address --moved --incident --verbose --wait-factor)
   if [[ -n "${given}" ]]; then mapfile -t options <<<"${given}"; fi
   EXIT_HOOKS+=(stop_child_scripts)

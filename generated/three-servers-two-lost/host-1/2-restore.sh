@@ -468,11 +468,13 @@ has_recorded_step() {
 
 # Reads the record in RUN_DIR into RECORDED, which maps each step to `TIME [RESULT]`. The caller declares that array.
 load_step_record() {
-  local name entry
+  local name='' entry
   RECORDED=()
   load_steps_of_earlier_release || return
   if [[ ! -e "${RUN_DIR}/steps" ]]; then return 0; fi
-  while read -r name entry; do
+  # bash takes a read error for the end of the file, so cat has to tell the two apart.
+  if ! read -r _ 2>/dev/null <"${RUN_DIR}/steps"; then cat -- "${RUN_DIR}/steps" >/dev/null || return; fi
+  while read -r name entry || [[ -n "${name}" ]]; do
     case "${entry}" in
       '') ;; # a power cut has torn this line
       [0-9]*) RECORDED["${name}"]="${entry}" ;;
@@ -503,8 +505,7 @@ load_steps_of_earlier_release() {
 # State in plan-recovery/, on disk or in etcd: leader-seen
 
 # == stale-plan.sh
-# Stops phases 1 to 4 if the restore plan no longer fits. The phases do not examine the cluster themselves. Each begins
-# by running check.sh, which is read-only.
+# Stops phases 1 to 4 if the restore plan no longer fits. Each phase begins by running check.sh, which is read-only.
 
 # Exits unless check.sh finds that nothing has changed which the given job depends on. Its guards look for a returned
 # majority, a newer revision, a second recovery and changed data.
@@ -713,6 +714,9 @@ stage_restored_data() {
 run_child_script() {
   local name="$1" script="$2" arguments=("${@:3}")
   local pid_file="${SHARED_SCRATCH}/child-script.${name}" status=0
+  if [[ ! -f "${script}" ]] || ! has_match -xF 'main "$@"' -- "${script}"; then # without its last line, it would just exit
+    die 69 "${script} is missing or incomplete" 'copy the reviewed bundle again'
+  fi
   PLAN_LOCK_FD="${LOCK_FD}" bash "${script}" "${arguments[@]}" <&0 &
   echo "$!" >"${pid_file}"
   wait "$!" || status=$?
@@ -726,7 +730,6 @@ run_bundle_script() {
   local name="${1##*/}" script="${SELF%/*/*}/$1" arguments=("${@:2}")
   local given status=0
   local -a options=()
-  if [[ ! -f "${script}" ]]; then die 69 "${script} is missing" 'copy the reviewed bundle again'; fi
   given=$(list_given_options --address --moved --incident --verbose --wait-factor)
   if [[ -n "${given}" ]]; then mapfile -t options <<<"${given}"; fi
   EXIT_HOOKS+=(stop_child_scripts)

@@ -1934,7 +1934,6 @@ run_repair_script() {
   local script="${SELF%/*/*}/databases/repair.sh"
   local given
   local -a options=()
-  if [[ ! -f "${script}" ]]; then die 78 "${script} is missing" 'copy the reviewed bundle again'; fi
   given=$(list_given_options --address --moved --incident --verbose --wait-factor --approve --source-of-truth \
     --compare --compare-for --no-repair --rebuild --ask) || abort
   if [[ -n "${given}" ]]; then mapfile -t options <<<"${given}"; fi
@@ -2451,11 +2450,13 @@ get_step_time() {
 
 # Reads the record in RUN_DIR into RECORDED, which maps each step to `TIME [RESULT]`. The caller declares that array.
 load_step_record() {
-  local name entry
+  local name='' entry
   RECORDED=()
   load_steps_of_earlier_release || return
   if [[ ! -e "${RUN_DIR}/steps" ]]; then return 0; fi
-  while read -r name entry; do
+  # bash takes a read error for the end of the file, so cat has to tell the two apart.
+  if ! read -r _ 2>/dev/null <"${RUN_DIR}/steps"; then cat -- "${RUN_DIR}/steps" >/dev/null || return; fi
+  while read -r name entry || [[ -n "${name}" ]]; do
     case "${entry}" in
       '') ;; # a power cut has torn this line
       [0-9]*) RECORDED["${name}"]="${entry}" ;;
@@ -4275,11 +4276,11 @@ jq_assess_database() {
         + "delete \(.run.data_dir)/plan-recovery/repairs/\(.id)"; empty);
 
     # Whether the operator has approved a difference between the schemas. etcd has each approved difference as a
-    # line of JSON. Earlier releases stored the sentence that is built here, so that sentence must not change.
+    # line of JSON. Earlier releases stored the lines of the sentence that is built here, so it must not change.
     def is_approved_difference($approved):
       ((if .part == "" then .object else "the \(.part) of \(.object)" end) + " is "
         + (.variants | map("\(.value // "missing") on \(.nodes | join(" and "))") | join(", but "))) as $sentence
-      | tojson as $line | any($approved[]; . == $line or . == $sentence);
+      | [tojson] - $approved == [] or ($sentence / "\n") - $approved == [];
 
     # Reports differences between the nodes'\'' schemas. Verification looks twice before it reports a difference,
     # because a migration may still be replicating.
@@ -5125,6 +5126,9 @@ SQL
 run_child_script() {
   local name="$1" script="$2" arguments=("${@:3}")
   local pid_file="${SHARED_SCRATCH}/child-script.${name}" status=0
+  if [[ ! -f "${script}" ]] || ! has_match -xF 'main "$@"' -- "${script}"; then # without its last line, it would just exit
+    die 69 "${script} is missing or incomplete" 'copy the reviewed bundle again'
+  fi
   PLAN_LOCK_FD="${LOCK_FD}" bash "${script}" "${arguments[@]}" <&0 &
   echo "$!" >"${pid_file}"
   wait "$!" || status=$?
@@ -5138,7 +5142,6 @@ run_bundle_script() {
   local name="${1##*/}" script="${SELF%/*/*}/$1" arguments=("${@:2}")
   local given status=0
   local -a options=()
-  if [[ ! -f "${script}" ]]; then die 69 "${script} is missing" 'copy the reviewed bundle again'; fi
   given=$(list_given_options --address --moved --incident --verbose --wait-factor)
   if [[ -n "${given}" ]]; then mapfile -t options <<<"${given}"; fi
   EXIT_HOOKS+=(stop_child_scripts)

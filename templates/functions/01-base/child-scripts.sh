@@ -6,6 +6,9 @@
 run_child_script() {
   local name="$1" script="$2" arguments=("${@:3}")
   local pid_file="${SHARED_SCRATCH}/child-script.${name}" status=0
+  if [[ ! -f "${script}" ]] || ! has_match -xF 'main "$@"' -- "${script}"; then # without its last line, it would just exit
+    die 69 "${script} is missing or incomplete" 'copy the reviewed bundle again'
+  fi
   PLAN_LOCK_FD="${LOCK_FD}" bash "${script}" "${arguments[@]}" <&0 &
   echo "$!" >"${pid_file}"
   wait "$!" || status=$?
@@ -19,7 +22,6 @@ run_bundle_script() {
   local name="${1##*/}" script="${SELF%/*/*}/$1" arguments=("${@:2}")
   local given status=0
   local -a options=()
-  if [[ ! -f "${script}" ]]; then die 69 "${script} is missing" 'copy the reviewed bundle again'; fi
   given=$(list_given_options --address --moved --incident --verbose --wait-factor)
   if [[ -n "${given}" ]]; then mapfile -t options <<<"${given}"; fi
   EXIT_HOOKS+=(stop_child_scripts)

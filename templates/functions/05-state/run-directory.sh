@@ -130,7 +130,7 @@ find_server_in_restored_cluster() {
 # joined by then, so running phase 4 again is enough. No new recovery is needed.
 is_phase_4_interrupted() {
   if ! is_recovery_in_state started || ! has_recovery_file id || has_finished_phase_4; then return 1; fi
-  [[ ! -d "plan-recovery/joined/$(<"${RUN_DIR}/id")" ]]
+  [[ ! -d "${RUN_DIR%/*}/joined/$(<"${RUN_DIR}/id")" ]]
 }
 
 has_finished_phase_4() { has_recorded_step start; }

@@ -1,5 +1,4 @@
-# Stops phases 1 to 4 if the restore plan no longer fits. The phases do not examine the cluster themselves. Each begins
-# by running check.sh, which is read-only.
+# Stops phases 1 to 4 if the restore plan no longer fits. Each phase begins by running check.sh, which is read-only.
 
 # Exits unless check.sh finds that nothing has changed which the given job depends on. Its guards look for a returned
 # majority, a newer revision, a second recovery and changed data.

@@ -48,7 +48,6 @@ run_repair_script() {
   local script="${SELF%/*/*}/databases/repair.sh"
   local given
   local -a options=()
-  if [[ ! -f "${script}" ]]; then die 78 "${script} is missing" 'copy the reviewed bundle again'; fi
   given=$(list_given_options --address --moved --incident --verbose --wait-factor --approve --source-of-truth \
     --compare --compare-for --no-repair --rebuild --ask) || abort
   if [[ -n "${given}" ]]; then mapfile -t options <<<"${given}"; fi

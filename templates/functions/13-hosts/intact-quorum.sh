@@ -35,9 +35,9 @@ require_no_split_cluster() {
       die 78 "${host} is not a voting member, so a recovery may be unfinished" \
         'finish that recovery with recover.sh, from the bundle that began it'
     fi
-    if may_lead_other_cluster "${host}"; then
+    if is_registered "${host}" && may_lead_other_cluster "${host}"; then
       die 75 "could not tell whether ${host} serves the same cluster as this host" \
-        "run this script again in a minute. If ${host} still hangs, stop its Control Plane or power it off"
+        "run this script again in a minute. If ${host} still hangs, restart its Control Plane, or power it off"
     fi
     if [[ "${STATE_OF["${host}"]}" != 'serving' ]]; then continue; fi
     other=$(ETCDCTL_ENDPOINTS="${CLIENT_URL_OF["${host}"]}" get_recovery_id_from_etcd) \

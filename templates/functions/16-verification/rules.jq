@@ -259,11 +259,11 @@ def saved_warning_rules($notes): ($notes[] | rule("repair-note"; "repair"; . != 
     + "delete \(.run.data_dir)/plan-recovery/repairs/\(.id)"; empty);
 
 # Whether the operator has approved a difference between the schemas. etcd has each approved difference as a
-# line of JSON. Earlier releases stored the sentence that is built here, so that sentence must not change.
+# line of JSON. Earlier releases stored the lines of the sentence that is built here, so it must not change.
 def is_approved_difference($approved):
   ((if .part == "" then .object else "the \(.part) of \(.object)" end) + " is "
     + (.variants | map("\(.value // "missing") on \(.nodes | join(" and "))") | join(", but "))) as $sentence
-  | tojson as $line | any($approved[]; . == $line or . == $sentence);
+  | [tojson] - $approved == [] or ($sentence / "\n") - $approved == [];
 
 # Reports differences between the nodes' schemas. Verification looks twice before it reports a difference,
 # because a migration may still be replicating.
