@@ -94,6 +94,6 @@ export function instrument(script: string, directory: string): string {
     .reduce((text, one) => text.replace(one.text, () => convert(one)), script)
     .replace(
       /^main "\$@"$/mu,
-      (main) => `SWEEP=${directory}; source ${directory}/strike.bash; ${main}`,
+      (main) => `SWEEP=${directory}; source ${directory}/strike.bash\n${main}`,
     );
 }
