@@ -2923,22 +2923,22 @@ list_backup_files() {
 }
 
 # Prints the revision, creation time and path of each local backup, newest first, without verifying it.
+# One jq reads all of their summaries, because there can be hundreds, and databases are read-only meanwhile.
 list_backups() {
-  local files file revision created summary
+  local files file summary modified
   files=$(list_backup_files)
   if [[ -z "${files}" ]]; then return 0; fi
   while IFS= read -r file; do
     if [[ "${file}" == *.db ]]; then
       # Give up after 5 s, so that a large snapshot cannot delay the list. etcdutl has to read the whole file.
-      revision=$(with_timeout 5 etcdutl snapshot status -w json -- "${file}" | jq -r .revision) || revision=''
-      created=$(get_modification_time "${file}") || created=''
+      summary=$(with_timeout 5 etcdutl snapshot status -w json -- "${file}") || summary=''
+      modified=$(get_modification_time "${file}") || modified=''
     else
-      summary=$(with_timeout 5 tar -xOf "${file}" --occurrence manifest.json | jq -r '[.revision, .created] | @tsv') \
-        || summary=''
-      read -r revision created <<<"${summary}"
+      summary=$(with_timeout 5 tar -xOf "${file}" --occurrence manifest.json) || summary=''
+      modified=''
     fi
-    printf '%s\t%s\t%s\n' "${revision:-unknown}" "${created:-unknown}" "${file}"
-  done <<<"${files}" 2>/dev/null
+    printf '%s\t%s\t%s\n' "${summary//[$'\t\n']/ }" "${modified}" "${file}"
+  done <<<"${files}" 2>/dev/null | jq_summarize_backups -Rr
 }
 
 # Prints the SHA-256 of standard input. openssl is several times faster than sha256sum on most hosts.
@@ -3036,6 +3036,17 @@ extract_snapshot() {
     checksum=$(sha256_of_stdin <"${target}") || return
     require_snapshot_checksum "${file}" "${directory}" "${checksum}"
   fi
+}
+
+# == summarize-backups.jq
+
+# Prints the revision, creation time and path of each backup. An input line has three fields, separated by tabs:
+# the backup's summary as JSON, the modification time of a bare snapshot, and the path.
+jq_summarize_backups() {
+  jq '
+    capture("^(?<json>[^\t]*)\t(?<modified>[^\t]*)\t(?<path>.*)")
+    | [.json | fromjson? | objects][0] as $summary
+    | "\($summary.revision // "unknown")\t\($summary.created // (.modified | select(. != "")) // "unknown")\t\(.path)"' "$@"
 }
 
 # ==== 9. Restore ======================================================================================================

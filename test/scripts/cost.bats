@@ -35,3 +35,17 @@ assert_starts_at_most() {
   assert_starts_at_most jq 46
   assert_starts_at_most etcdctl 4
 }
+
+@test "the check starts jq no more often on a host with many backups" {
+  local number
+  compile_variant counting "${three}" '.recovery.tools.directory = "/root/tools"'
+  WORLD_INTACT=yes build_world counting
+  applied counting/before/backup.sh@host-1
+  for number in {10..49}; do
+    cp -- "$(here plan-recovery/snapshots)"/*-1.tar "$(here plan-recovery/snapshots)/acme-host-1-20200101T0000${number}Z-${number}.tar"
+  done
+  lose_hosts host-2 host-3
+  count_starts_on host-1
+  allowed counting/check.sh@host-1 --skip-forecast
+  assert_starts_at_most jq 60
+}

@@ -35,22 +35,22 @@ list_backup_files() {
 }
 
 # Prints the revision, creation time and path of each local backup, newest first, without verifying it.
+# One jq reads all of their summaries, because there can be hundreds, and databases are read-only meanwhile.
 list_backups() {
-  local files file revision created summary
+  local files file summary modified
   files=$(list_backup_files)
   if [[ -z "${files}" ]]; then return 0; fi
   while IFS= read -r file; do
     if [[ "${file}" == *.db ]]; then
       # Give up after 5 s, so that a large snapshot cannot delay the list. etcdutl has to read the whole file.
-      revision=$(with_timeout 5 etcdutl snapshot status -w json -- "${file}" | jq -r .revision) || revision=''
-      created=$(get_modification_time "${file}") || created=''
+      summary=$(with_timeout 5 etcdutl snapshot status -w json -- "${file}") || summary=''
+      modified=$(get_modification_time "${file}") || modified=''
     else
-      summary=$(with_timeout 5 tar -xOf "${file}" --occurrence manifest.json | jq -r '[.revision, .created] | @tsv') \
-        || summary=''
-      read -r revision created <<<"${summary}"
+      summary=$(with_timeout 5 tar -xOf "${file}" --occurrence manifest.json) || summary=''
+      modified=''
     fi
-    printf '%s\t%s\t%s\n' "${revision:-unknown}" "${created:-unknown}" "${file}"
-  done <<<"${files}" 2>/dev/null
+    printf '%s\t%s\t%s\n' "${summary//[$'\t\n']/ }" "${modified}" "${file}"
+  done <<<"${files}" 2>/dev/null | jq_summarize_backups -Rr
 }
 
 # Prints the SHA-256 of standard input. openssl is several times faster than sha256sum on most hosts.
