@@ -558,7 +558,7 @@ can_renew_expired_swarm_cert() {
   local certificate="$1"
   local end now DOCKER_INFO
   if ! is_certificate "${certificate}"; then return 1; fi
-  end=$(openssl x509 -noout -enddate -in "${certificate}") || abort
+  end=$(call_openssl x509 -noout -enddate -in "${certificate}") || abort
   end=$(date -d "${end#*=}" +%s) || abort
   now=$(date +%s) || abort
   if ((now <= end)); then return 1; fi
@@ -601,7 +601,7 @@ require_clock_in_cert_validity() {
   local certificate="$1" fix="$2"
   local dates first last now
   if ! is_certificate "${certificate}"; then return 0; fi
-  dates=$(openssl x509 -noout -dates -in "${certificate}" | cut -d = -f 2)
+  dates=$(call_openssl x509 -noout -dates -in "${certificate}" | cut -d = -f 2)
   first=$(date -d "${dates%$'\n'*}" +%s)
   last=$(date -d "${dates#*$'\n'}" +%s)
   now=$(date +%s)
@@ -1214,7 +1214,7 @@ require_valid_certificates() {
   for name in etcd-user etcd-server; do
     fix=$(get_certificate_repair_advice "${directory}" "${name}")
     require_signed_certificate "${directory}" "${name}" "${fix}"
-    certified_key=$(openssl x509 -noout -pubkey -in "${directory}/${name}.crt")
+    certified_key=$(call_openssl x509 -noout -pubkey -in "${directory}/${name}.crt")
     public_key=$(get_openssl_output pkey -pubout -in "${directory}/${name}.key")
     if [[ -z "${certified_key}" || -z "${public_key}" ]]; then # if memory is low, openssl may print nothing
       die 75 "could not read the public key of ${name}.crt and ${name}.key" 'check free -m, then run this script again'
@@ -5108,16 +5108,19 @@ take_lock() {
 # == file-checks.sh
 # Checks files with programs such as openssl, and tells a bad file apart from a malfunction of the program.
 
+# Runs openssl without the system's CAs. OpenSSL 3.0 would spend 60 ms on loading them, even to read one certificate.
+call_openssl() { SSL_CERT_FILE=/dev/null openssl "$@"; }
+
 is_certificate() {
   local file="$1"
   if [[ ! -f "${file}" ]]; then return 1; fi
-  is_successful '^1 .*(unable to load|could not (read|find)) certificate' openssl x509 -noout -in "${file}"
+  is_successful '^1 .*(unable to load|could not (read|find)) certificate' call_openssl x509 -noout -in "${file}"
 }
 
 # Runs openssl and prints its output, including errors. A bad or missing certificate or key still counts as success.
 get_openssl_output() {
   local unreadable='unable to load|could not (read|find|open)|error loading file'
-  get_output_allowing_failure "^[12] .*(${unreadable}|verification failed|does not match)" openssl "$@"
+  get_output_allowing_failure "^[12] .*(${unreadable}|verification failed|does not match)" call_openssl "$@"
 }
 
 # Succeeds if a directory's files match the checksums on standard input. Further arguments are passed to sha256sum.

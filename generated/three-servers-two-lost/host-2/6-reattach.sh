@@ -1439,7 +1439,7 @@ can_renew_expired_swarm_cert() {
   local certificate="$1"
   local end now DOCKER_INFO
   if ! is_certificate "${certificate}"; then return 1; fi
-  end=$(openssl x509 -noout -enddate -in "${certificate}") || abort
+  end=$(call_openssl x509 -noout -enddate -in "${certificate}") || abort
   end=$(date -d "${end#*=}" +%s) || abort
   now=$(date +%s) || abort
   if ((now <= end)); then return 1; fi
@@ -1489,7 +1489,7 @@ require_clock_in_cert_validity() {
   local certificate="$1" fix="$2"
   local dates first last now
   if ! is_certificate "${certificate}"; then return 0; fi
-  dates=$(openssl x509 -noout -dates -in "${certificate}" | cut -d = -f 2)
+  dates=$(call_openssl x509 -noout -dates -in "${certificate}" | cut -d = -f 2)
   first=$(date -d "${dates%$'\n'*}" +%s)
   last=$(date -d "${dates#*$'\n'}" +%s)
   now=$(date +%s)
@@ -3966,10 +3966,13 @@ take_lock() {
 # == file-checks.sh
 # Checks files with programs such as openssl, and tells a bad file apart from a malfunction of the program.
 
+# Runs openssl without the system's CAs. OpenSSL 3.0 would spend 60 ms on loading them, even to read one certificate.
+call_openssl() { SSL_CERT_FILE=/dev/null openssl "$@"; }
+
 is_certificate() {
   local file="$1"
   if [[ ! -f "${file}" ]]; then return 1; fi
-  is_successful '^1 .*(unable to load|could not (read|find)) certificate' openssl x509 -noout -in "${file}"
+  is_successful '^1 .*(unable to load|could not (read|find)) certificate' call_openssl x509 -noout -in "${file}"
 }
 
 # Succeeds if a directory is a mount point. If it is not, `mountpoint` exits with 32 (1 before util-linux 2.37).

@@ -98,7 +98,7 @@ require_valid_certificates() {
   for name in etcd-user etcd-server; do
     fix=$(get_certificate_repair_advice "${directory}" "${name}")
     require_signed_certificate "${directory}" "${name}" "${fix}"
-    certified_key=$(openssl x509 -noout -pubkey -in "${directory}/${name}.crt")
+    certified_key=$(call_openssl x509 -noout -pubkey -in "${directory}/${name}.crt")
     public_key=$(get_openssl_output pkey -pubout -in "${directory}/${name}.key")
     if [[ -z "${certified_key}" || -z "${public_key}" ]]; then # if memory is low, openssl may print nothing
       die 75 "could not read the public key of ${name}.crt and ${name}.key" 'check free -m, then run this script again'

@@ -6,7 +6,7 @@ require_clock_in_cert_validity() {
   local certificate="$1" fix="$2"
   local dates first last now
   if ! is_certificate "${certificate}"; then return 0; fi
-  dates=$(openssl x509 -noout -dates -in "${certificate}" | cut -d = -f 2)
+  dates=$(call_openssl x509 -noout -dates -in "${certificate}" | cut -d = -f 2)
   first=$(date -d "${dates%$'\n'*}" +%s)
   last=$(date -d "${dates#*$'\n'}" +%s)
   now=$(date +%s)

@@ -24,7 +24,7 @@ can_renew_expired_swarm_cert() {
   local certificate="$1"
   local end now DOCKER_INFO
   if ! is_certificate "${certificate}"; then return 1; fi
-  end=$(openssl x509 -noout -enddate -in "${certificate}") || abort
+  end=$(call_openssl x509 -noout -enddate -in "${certificate}") || abort
   end=$(date -d "${end#*=}" +%s) || abort
   now=$(date +%s) || abort
   if ((now <= end)); then return 1; fi
