@@ -155,11 +155,8 @@ const byHand = (path: string, change: (text: string) => string) => {
 test.each<readonly [string, () => string, string]>([
   [
     'a command',
-    () =>
-      byHand(first, (text) =>
-        text.replace('flag_recovery_in_progress "', 'flag_recovery_in_progress other "'),
-      ),
-    `  command flag_recovery_in_progress changed in 1 script: ${first}\n    - `,
+    () => byHand(first, (text) => text.replace('run_check "', 'run_check other "')),
+    `  command run_check changed in 1 script: ${first}\n    - `,
   ],
   [
     'a command more',
