@@ -91,9 +91,9 @@ rewrite_file() {
 # needs no new block. If a power cut has torn the file's last line, that line is ended first.
 append_line() {
   local path="$1" line="$2"
-  local -a lines=($'\n')
-  if [[ -s "${path}" ]]; then mapfile lines <"${path}"; fi
-  if [[ "${lines[-1]}" != *$'\n' ]]; then line=$'\n'"${line}"; fi
+  local -a old_lines=($'\n')
+  if [[ -s "${path}" ]]; then mapfile old_lines <"${path}"; fi
+  if [[ "${old_lines[-1]}" != *$'\n' ]]; then line=$'\n'"${line}"; fi
   tee -a -- "${path}" <<<"${line}" >/dev/null
   flush_to_disk "${path}" "${path%/*}"
 }
