@@ -195,11 +195,11 @@ assert_leader_found() {
 @test "the servers are probed again after the operator has answered" {
   build_world "${three}"
   printf 'host-2\nhost-3\n' >"${BATS_TEST_TMPDIR}/typed"
-  fault 'mv -- */checked.json *' run 'put host/host-2/power on; put host/host-2/cp stuck; elect_swarm_leader' 1
+  fault 'stat -f -c *' run 'put host/host-2/power on; put host/host-2/cp stuck; elect_swarm_leader' 1
   WORLD_INPUT="${BATS_TEST_TMPDIR}/typed" fails 78 '2 of 3 voting members can run' "${prepare}"
   assert_equal "$(changes)" ''
   set_control_plane host-2 uninitialised
-  fault 'mv -- */checked.json *' run 'switched_off host-2' 1
+  fault 'stat -f -c *' run 'switched_off host-2' 1
   echo host-3 >"${BATS_TEST_TMPDIR}/typed"
   WORLD_INPUT="${BATS_TEST_TMPDIR}/typed" fails 75 'host-2 was uninitialized, and is now unreachable' "${prepare}"
   assert_equal "$(changes)" ''

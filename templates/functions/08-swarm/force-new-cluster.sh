@@ -6,7 +6,7 @@
 #   create    create an empty Swarm, if there is none, and deploy the stack file
 #   replace   leave the Swarm and create an empty Swarm, because this machine's address has changed
 choose_swarm_action() {
-  local node_state
+  local node_state early_counts=''
   load_docker_info
   load_swarm_settings
   node_state=$(get_docker_info .Swarm.LocalNodeState)
@@ -25,8 +25,8 @@ choose_swarm_action() {
     return
   fi
   require_swarm_manager
-  if ! wait "${MANAGER_COUNT_PID}"; then count_other_managers >"${SCRATCH}/managers"; fi # this time, an error is shown
-  SWARM_ACTION=$(get_swarm_action "$(<"${SCRATCH}/managers")")
+  if wait "${MANAGER_COUNT_PID}"; then early_counts=$(<"${SCRATCH}/managers"); fi
+  SWARM_ACTION=$(get_swarm_action "${early_counts}")
   if [[ "${SWARM_ACTION}" == 'force' ]]; then
     require_safe_to_force_new_cluster
     if can_prompt_operator; then return; fi # the confirmation prompt already warns of the restart
@@ -80,11 +80,13 @@ require_swarm_manager() {
   esac
 }
 
-# Prints `keep` if the Swarm has a leader or elects one, or `force` if it needs --force-new-cluster. `counts` is the
-# output of count_other_managers.
+# Prints `keep` if the Swarm has a leader or elects one, or `force` if it needs --force-new-cluster. The argument is
+# the result of start_counting_managers, or empty if that has failed. A majority is counted again, because waiting for a
+# leader would be futile if a manager has gone down since.
 get_swarm_action() {
   local counts="$1"
   local reachable others leader
+  if [[ -z "${counts}" ]] || is_manager_majority "${counts% *}" "${counts#* }"; then counts=$(count_other_managers); fi
   read -r reachable others <<<"${counts}"
   if ((others == 0)); then
     leader=$(probe_swarm_leader)
