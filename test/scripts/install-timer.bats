@@ -49,6 +49,13 @@ units() { find "${WORLD}/disk/host-1/etc/systemd/system" -type f -printf '%f %m\
   assert_refuses 78 '/root/backup.sh is missing'
 }
 
+@test "it refuses to install a script that was copied only in part, which would exit with 0 and take no backup" {
+  cp -r -- "${GENERATED}/${three}/before" "${WORLD}/disk/host-1/root/"
+  sed -i '$d' "${WORLD}/disk/host-1/root/before/backup.sh"
+  run on_machine host-1 /root/before/install-timer.sh --apply
+  assert_refuses 78 '/root/before/backup.sh is missing or incomplete'
+}
+
 @test "without a writable place for the scripts, no timer is installed" {
   mkdir -p "${WORLD}/empty/lib"
   printf "${WORLD}/empty %s bind,ro\n" /usr/local /opt /var/lib >"${WORLD}/mounts"

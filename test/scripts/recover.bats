@@ -23,6 +23,15 @@ load case
   assert_equal "$(changes)" ''
 }
 
+@test "a phase that was copied only in part does not count as done, even without SHA256SUMS" {
+  build_world "${three}"
+  cp -a -- "${GENERATED}/${three}" "${GENERATED}/partial"
+  rm -- "${GENERATED}/partial/SHA256SUMS"
+  sed -i '$d' "${GENERATED}/partial/host-1/1-prepare.sh"
+  run on_machine host-1 "${GENERATED}/partial/recover.sh" --yes "${fenced[@]}"
+  assert_refuses 78 'host-1/1-prepare.sh is missing or incomplete'
+}
+
 @test "recover.sh does not wait for an API without quorum before phase 1" {
   build_world "${three}"
   recover host-1 --status "${fenced[@]}"

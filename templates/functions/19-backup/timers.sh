@@ -37,7 +37,7 @@ require_writable_unit_directory() {
 require_timer_scripts() {
   local script
   for script in "${SELF%/*}"/{backup,rehearse,watch}.sh; do
-    if [[ ! -s "${script}" ]]; then die 78 "${script} is missing" 'copy the whole bundle again'; fi
+    if ! is_complete_script "${script}"; then die 78 "${script} is missing or incomplete" 'copy the whole bundle again'; fi
   done
 }
 
