@@ -19,7 +19,7 @@ export const eventSchema = z.discriminatedUnion('event', [
   event('fenced', { hosts: list }),
   event('plan', { checksum: text, rule: text, steps: list }),
   event('confirmed', { subject: text, effect: text.optional(), outcome: text }),
-  event('decisions', { hosts: list }),
+  event('decisions', { hosts: list, user: text.optional() }),
   event('loss', { text }),
   event('api', {}),
   event('split-brain', { hosts: list }),

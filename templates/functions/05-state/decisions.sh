@@ -27,7 +27,8 @@ load_lost_host_decisions() {
 save_lost_host_decisions() {
   local entries
   entries=$(format_lost_host_decisions)
-  record_event decisions hosts="${entries}"
+  # The event names the user, because recover.sh also saves decisions, and logs no `start` event that would.
+  record_event decisions hosts="${entries}" user="${SUDO_USER:-root}"
   if is_restoring_etcd; then
     run write_file "${RUN_DIR}/fates" <<<"${entries}"
   else
