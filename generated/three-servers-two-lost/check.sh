@@ -1272,7 +1272,7 @@ require_address_in_certificate() {
 # Prints the SHA-256 of a CA certificate. This hash identifies the cluster, and is part of the join token in etcd.
 get_ca_fingerprint() {
   local certificate="$1"
-  openssl x509 -in "${certificate}" -outform der | sha256sum | cut -d ' ' -f 1
+  call_openssl x509 -in "${certificate}" -outform der | sha256sum | cut -d ' ' -f 1
 }
 
 # ==== 3. Cluster ======================================================================================================
@@ -2014,9 +2014,9 @@ has_expired_certificate() {
   local count text
   is_certificate "${file}" || return
   count=$(awk '/BEGIN CERTIFICATE/ { count++ } END { print count + 0 }' "${file}") || abort
-  text=$(openssl x509 -noout -text -in "${file}") || abort
+  text=$(call_openssl x509 -noout -text -in "${file}") || abort
   if ((count > 1)) && [[ "${text}" == *CA:TRUE* ]]; then return 1; fi
-  ! is_successful '^1 .*certificate will expire' openssl x509 -noout -checkend 0 -in "${file}"
+  ! is_successful '^1 .*certificate will expire' call_openssl x509 -noout -checkend 0 -in "${file}"
 }
 
 # Exits if the API's certificate covers this host's old address but not its new one. The operator must then replace it,
@@ -2215,7 +2215,7 @@ jq_describe_planned_container() {
 #   create    create an empty Swarm, if there is none, and deploy the stack file
 #   replace   leave the Swarm and create an empty Swarm, because this machine's address has changed
 choose_swarm_action() {
-  local node_state
+  local node_state early_counts=''
   load_docker_info
   load_swarm_settings
   node_state=$(get_docker_info .Swarm.LocalNodeState)
@@ -2234,8 +2234,8 @@ choose_swarm_action() {
     return
   fi
   require_swarm_manager
-  if ! wait "${MANAGER_COUNT_PID}"; then count_other_managers >"${SCRATCH}/managers"; fi # this time, an error is shown
-  SWARM_ACTION=$(get_swarm_action "$(<"${SCRATCH}/managers")")
+  if wait "${MANAGER_COUNT_PID}"; then early_counts=$(<"${SCRATCH}/managers"); fi
+  SWARM_ACTION=$(get_swarm_action "${early_counts}")
   if [[ "${SWARM_ACTION}" == 'force' ]]; then
     require_safe_to_force_new_cluster
     if can_prompt_operator; then return; fi # the confirmation prompt already warns of the restart
@@ -2289,11 +2289,13 @@ require_swarm_manager() {
   esac
 }
 
-# Prints `keep` if the Swarm has a leader or elects one, or `force` if it needs --force-new-cluster. `counts` is the
-# output of count_other_managers.
+# Prints `keep` if the Swarm has a leader or elects one, or `force` if it needs --force-new-cluster. The argument is
+# the result of start_counting_managers, or empty if that has failed. A majority is counted again, because waiting for a
+# leader would be futile if a manager has gone down since.
 get_swarm_action() {
   local counts="$1"
   local reachable others leader
+  if [[ -z "${counts}" ]] || is_manager_majority "${counts% *}" "${counts#* }"; then counts=$(count_other_managers); fi
   read -r reachable others <<<"${counts}"
   if ((others == 0)); then
     leader=$(probe_swarm_leader)

@@ -923,8 +923,8 @@ run_re_add_script() {
 run_script() {
   local script="$1" role="$2" flags="$3"
   local log_before log_after status=0
-  if [[ ! -f "${script}" ]]; then
-    die 78 "${script} is missing" "copy the reviewed bundle again, from ${CLUSTER}-all.tar.gz or this host's own archive"
+  if ! is_complete_script "${script}"; then
+    die 78 "${script} is missing or incomplete" "copy the reviewed bundle again, from ${CLUSTER}-all.tar.gz or this host's own archive"
   fi
   if [[ -n "${OPTIONS[--plan]:-}${OPTIONS['--save-plan']:-}" ]] && ! is_restore_phase "${role}"; then
     finish 3 here "A restore plan covers only phases 1 to 4. Next: ${script}, here on ${HOST}, run: bash recover.sh" "${script}"
@@ -3613,7 +3613,8 @@ load_lost_host_decisions() {
 save_lost_host_decisions() {
   local entries
   entries=$(format_lost_host_decisions)
-  record_event decisions hosts="${entries}"
+  # The event names the user, because recover.sh also saves decisions, and logs no `start` event that would.
+  record_event decisions hosts="${entries}" user="${SUDO_USER:-root}"
   if is_restoring_etcd; then
     run write_file "${RUN_DIR}/fates" <<<"${entries}"
   else
@@ -4501,6 +4502,12 @@ jq_format_effects() {
 # An error says what failed and what to do next. Every wait has a limit. Data is renamed, never deleted.
 #
 # Sets: BUNDLED_TOOLS_DIR, LAST_STATE, OPTIONS, PATH, PLAN_TERMINAL_RELAY, PLAN_VERIFIED_TOOLS, WAIT_FACTOR
+
+# == child-scripts.sh
+# Some jobs, such as promotion and row repair, are scripts of their own, which other scripts start as one of their steps.
+
+# Succeeds if a script exists, and has its last line. Without that line, bash would do nothing, and exit with 0.
+is_complete_script() { [[ -f "$1" ]] && has_match -xF 'main "$@"' -- "$1"; }
 
 # == data-directory.sh
 

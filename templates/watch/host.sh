@@ -42,7 +42,7 @@ get_earliest_expiry() {
   local file not_after month day clock year timestamp expiry earliest=''
   local -A months=([Jan]=1 [Feb]=2 [Mar]=3 [Apr]=4 [May]=5 [Jun]=6 [Jul]=7 [Aug]=8 [Sep]=9 [Oct]=10 [Nov]=11 [Dec]=12)
   for file in "$@"; do
-    if ! not_after=$(openssl x509 -noout -enddate -in "${file}" 2>/dev/null); then
+    if ! not_after=$(call_openssl x509 -noout -enddate -in "${file}" 2>/dev/null); then
       printf '%s\n' "${file}"
       return 1
     fi

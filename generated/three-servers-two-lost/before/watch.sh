@@ -192,7 +192,7 @@ get_earliest_expiry() {
   local file not_after month day clock year timestamp expiry earliest=''
   local -A months=([Jan]=1 [Feb]=2 [Mar]=3 [Apr]=4 [May]=5 [Jun]=6 [Jul]=7 [Aug]=8 [Sep]=9 [Oct]=10 [Nov]=11 [Dec]=12)
   for file in "$@"; do
-    if ! not_after=$(openssl x509 -noout -enddate -in "${file}" 2>/dev/null); then
+    if ! not_after=$(call_openssl x509 -noout -enddate -in "${file}" 2>/dev/null); then
       printf '%s\n' "${file}"
       return 1
     fi
@@ -857,6 +857,12 @@ has_exit_status() {
   local actual="$?" expected="$1"
   ((actual == expected)) || return "${actual}"
 }
+
+# == file-checks.sh
+# Checks files with programs such as openssl, and tells a bad file apart from a malfunction of the program.
+
+# Runs openssl without the system's CAs. OpenSSL 3.0 would spend 60 ms on loading them, even to read one certificate.
+call_openssl() { SSL_CERT_FILE=/dev/null openssl "$@"; }
 
 # == files.sh
 # Reads the attributes of files, and flushes them to disk, without touching any other file system.

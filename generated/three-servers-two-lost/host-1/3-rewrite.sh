@@ -984,8 +984,8 @@ load_steps_of_earlier_release() {
 # == stale-plan.sh
 # Stops phases 1 to 4 if the restore plan no longer fits. Each phase begins by running check.sh, which is read-only.
 
-# Exits unless the check finds no returned majority, no newer revision, no second recovery and no changed data since
-# phase 1, and the restore plan has not expired. `job` says which guards of check.sh are to run.
+# Exits unless the check finds no returned majority and, until the restored cluster has started, no newer revision, no
+# second recovery, no changed data and no expired restore plan. `job` says which guards of check.sh are to run.
 require_guards_to_pass() {
   local job="$1"
   local original
@@ -1194,9 +1194,7 @@ list_address_changes() {
 run_child_script() {
   local name="$1" script="$2" arguments=("${@:3}")
   local pid_file="${SHARED_SCRATCH}/child-script.${name}" status=0
-  if [[ ! -f "${script}" ]] || ! has_match -xF 'main "$@"' -- "${script}"; then # without its last line, it would just exit
-    die 69 "${script} is missing or incomplete" 'copy the reviewed bundle again'
-  fi
+  if ! is_complete_script "${script}"; then die 69 "${script} is missing or incomplete" 'copy the reviewed bundle again'; fi
   PLAN_LOCK_FD="${LOCK_FD}" bash "${script}" "${arguments[@]}" <&0 &
   echo "$!" >"${pid_file}"
   wait "$!" || status=$?
@@ -1204,6 +1202,9 @@ run_child_script() {
   if ((status == 137)); then die 75 "${script##*/} was killed, and could not finish" 'run this script again'; fi
   return "${status}"
 }
+
+# Succeeds if a script exists, and has its last line. Without that line, bash would do nothing, and exit with 0.
+is_complete_script() { [[ -f "$1" ]] && has_match -xF 'main "$@"' -- "$1"; }
 
 # Runs another script of this bundle, and exits if it fails. Passes on common options such as --verbose.
 run_bundle_script() {

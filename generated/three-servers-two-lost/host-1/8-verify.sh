@@ -5126,9 +5126,7 @@ SQL
 run_child_script() {
   local name="$1" script="$2" arguments=("${@:3}")
   local pid_file="${SHARED_SCRATCH}/child-script.${name}" status=0
-  if [[ ! -f "${script}" ]] || ! has_match -xF 'main "$@"' -- "${script}"; then # without its last line, it would just exit
-    die 69 "${script} is missing or incomplete" 'copy the reviewed bundle again'
-  fi
+  if ! is_complete_script "${script}"; then die 69 "${script} is missing or incomplete" 'copy the reviewed bundle again'; fi
   PLAN_LOCK_FD="${LOCK_FD}" bash "${script}" "${arguments[@]}" <&0 &
   echo "$!" >"${pid_file}"
   wait "$!" || status=$?
@@ -5136,6 +5134,9 @@ run_child_script() {
   if ((status == 137)); then die 75 "${script##*/} was killed, and could not finish" 'run this script again'; fi
   return "${status}"
 }
+
+# Succeeds if a script exists, and has its last line. Without that line, bash would do nothing, and exit with 0.
+is_complete_script() { [[ -f "$1" ]] && has_match -xF 'main "$@"' -- "$1"; }
 
 # Runs another script of this bundle, and exits if it fails. Passes on common options such as --verbose.
 run_bundle_script() {

@@ -2564,7 +2564,7 @@ has_foreign_swarm_certificate() {
 } 2>/dev/null
 
 # Reads a Swarm node's certificate from standard input, and prints the ID of its Swarm.
-get_swarm_id() { openssl x509 -noout -subject -nameopt multiline | sed -n 's/^ *organizationName *= *//p'; }
+get_swarm_id() { call_openssl x509 -noout -subject -nameopt multiline | sed -n 's/^ *organizationName *= *//p'; }
 
 # Sets SWARM_TOKEN from --swarm-token-file, or asks for the token. A dry run never reads a pipe or a terminal.
 # If the operator pastes a whole "docker swarm join" command, also sets SWARM_MANAGER to the address in that command.
@@ -3041,7 +3041,8 @@ jq_settings_before_guard() {
 save_lost_host_decisions() {
   local entries
   entries=$(format_lost_host_decisions)
-  record_event decisions hosts="${entries}"
+  # The event names the user, because recover.sh also saves decisions, and logs no `start` event that would.
+  record_event decisions hosts="${entries}" user="${SUDO_USER:-root}"
   if is_restoring_etcd; then
     run write_file "${RUN_DIR}/fates" <<<"${entries}"
   else
@@ -3590,9 +3591,7 @@ remove_old_instance_unit() { :; }
 run_child_script() {
   local name="$1" script="$2" arguments=("${@:3}")
   local pid_file="${SHARED_SCRATCH}/child-script.${name}" status=0
-  if [[ ! -f "${script}" ]] || ! has_match -xF 'main "$@"' -- "${script}"; then # without its last line, it would just exit
-    die 69 "${script} is missing or incomplete" 'copy the reviewed bundle again'
-  fi
+  if ! is_complete_script "${script}"; then die 69 "${script} is missing or incomplete" 'copy the reviewed bundle again'; fi
   PLAN_LOCK_FD="${LOCK_FD}" bash "${script}" "${arguments[@]}" <&0 &
   echo "$!" >"${pid_file}"
   wait "$!" || status=$?
@@ -3600,6 +3599,9 @@ run_child_script() {
   if ((status == 137)); then die 75 "${script##*/} was killed, and could not finish" 'run this script again'; fi
   return "${status}"
 }
+
+# Succeeds if a script exists, and has its last line. Without that line, bash would do nothing, and exit with 0.
+is_complete_script() { [[ -f "$1" ]] && has_match -xF 'main "$@"' -- "$1"; }
 
 # Runs another script of this bundle, and exits if it fails. Passes on common options such as --verbose.
 run_bundle_script() {

@@ -5,7 +5,7 @@
 reissue_certificate() {
   local path="$1"
   local names serial error
-  names=$(openssl x509 -noout -ext subjectAltName -in "${path}.crt" | sed -n '2{s/IP Address/IP/g; s/ //g; p}')
+  names=$(call_openssl x509 -noout -ext subjectAltName -in "${path}.crt" | sed -n '2{s/IP Address/IP/g; s/ //g; p}')
   printf '%s\n' 'keyUsage=critical,digitalSignature,keyEncipherment' 'extendedKeyUsage=serverAuth,clientAuth' \
     "subjectAltName=${names},IP:${ADDRESS}" >"${SCRATCH}/extensions"
   : >"${SCRATCH}/request"

@@ -156,5 +156,5 @@ require_address_in_certificate() {
 # Prints the SHA-256 of a CA certificate. This hash identifies the cluster, and is part of the join token in etcd.
 get_ca_fingerprint() {
   local certificate="$1"
-  openssl x509 -in "${certificate}" -outform der | sha256sum | cut -d ' ' -f 1
+  call_openssl x509 -in "${certificate}" -outform der | sha256sum | cut -d ' ' -f 1
 }

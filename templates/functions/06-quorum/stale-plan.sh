@@ -1,7 +1,7 @@
 # Stops phases 1 to 4 if the restore plan no longer fits. Each phase begins by running check.sh, which is read-only.
 
-# Exits unless the check finds no returned majority, no newer revision, no second recovery and no changed data since
-# phase 1, and the restore plan has not expired. `job` says which guards of check.sh are to run.
+# Exits unless the check finds no returned majority and, until the restored cluster has started, no newer revision, no
+# second recovery, no changed data and no expired restore plan. `job` says which guards of check.sh are to run.
 require_guards_to_pass() {
   local job="$1"
   local original

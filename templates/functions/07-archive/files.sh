@@ -77,9 +77,9 @@ has_expired_certificate() {
   local count text
   is_certificate "${file}" || return
   count=$(awk '/BEGIN CERTIFICATE/ { count++ } END { print count + 0 }' "${file}") || abort
-  text=$(openssl x509 -noout -text -in "${file}") || abort
+  text=$(call_openssl x509 -noout -text -in "${file}") || abort
   if ((count > 1)) && [[ "${text}" == *CA:TRUE* ]]; then return 1; fi
-  ! is_successful '^1 .*certificate will expire' openssl x509 -noout -checkend 0 -in "${file}"
+  ! is_successful '^1 .*certificate will expire' call_openssl x509 -noout -checkend 0 -in "${file}"
 }
 
 # Copies each file that is missing on this machine from the extracted backup. Also creates any missing directory that

@@ -62,7 +62,7 @@ has_foreign_swarm_certificate() {
 } 2>/dev/null
 
 # Reads a Swarm node's certificate from standard input, and prints the ID of its Swarm.
-get_swarm_id() { openssl x509 -noout -subject -nameopt multiline | sed -n 's/^ *organizationName *= *//p'; }
+get_swarm_id() { call_openssl x509 -noout -subject -nameopt multiline | sed -n 's/^ *organizationName *= *//p'; }
 
 # Sets SWARM_TOKEN from --swarm-token-file, or asks for the token. A dry run never reads a pipe or a terminal.
 # If the operator pastes a whole "docker swarm join" command, also sets SWARM_MANAGER to the address in that command.
