@@ -156,6 +156,7 @@ get_recorded_decisions() { cat -- "${WORLD}/state/keys/$(get_state current)/plan
   assert_file_contains "$(here plan-recovery/log)" 'recover@host-1  run: etcdctl_timed put plan-recovery/incident open host-4=replace'
   recover host-1 --yes --return host-2 --replace host-2
   assert_refuses 64 'but so does --replace'
+  assert grep -qE 'recover@host-1: .*"event":"decisions".*"user":"root"' "$(here plan-recovery/log)"
 }
 
 @test "--return says that it is too late for a host that has been removed" {
