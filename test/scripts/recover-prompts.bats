@@ -32,6 +32,9 @@ if [[ -e "ask.${name}" ]]; then read -rp 'Type host-2: ' typed && echo "typed ${
 : >"done.${name}"
 mkdir -p /data/pgedge/control-plane/plan-recovery
 echo "${name}" >>/data/pgedge/control-plane/plan-recovery/log
+# recover.sh starts only a script that ends like a real one.
+main() { :; }
+main "$@"
 STUB
   for script in "${GENERATED}/$1"/*/[0-9]*.sh; do install -D "${WORLD}/tmp/stub" "${copy}/${script#"${GENERATED}/$1/"}"; done
 }
