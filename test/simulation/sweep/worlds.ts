@@ -143,7 +143,7 @@ const rollback = { kind: 'undo', change: 48, target: 'host-1', seconds: 0 } as c
 /** Backups are scheduled, encrypted and rehearsed before the incident. */
 const routine: Partial<Scenario> = {
   before: { recipients: [recipient], rsync: 'backup@192.0.2.9:acme/', keep: 1 },
-  precautions: ['snapshot', 'snapshot', `rehearse --identity ${keyFile}`],
+  precautions: ['backup', 'backup', `rehearse --identity ${keyFile}`],
 };
 
 export const worlds: readonly World[] = [
