@@ -6,7 +6,8 @@ build_drill() {
   build_cluster "${plan}"
   put epoch "$((CLOCK - 60))"
   write_to_clusters
-  echo "/drill/bundle ${bundle_directory}" >"${WORLD}/mounts"
+  # The host's disk may have an /opt of its own, with certificates or data, and the mount point must be created in that.
+  echo "/drill/bundle ${bundle_directory} bind,X-mount.mkdir" >"${WORLD}/mounts"
   : >"${WORLD}/oversleep"
   socket=$(jq -r '.cluster.dockerSocket // "/run/docker.sock"' "${plan}")
   for host in "${HOSTS[@]}"; do link_socket "${host}" "${socket/#\/var\/run\///run/}"; done
