@@ -24,17 +24,22 @@ replace_program() {
 
 @test "an event is flushed before the script goes on, and syslog gets each one whole" {
   replace_program sync "cp '${LOG}' '${LOG}.on-disk'"
-  call "${prelude}; record_event api; cat '${LOG}.on-disk'; record_events \$'{}\\n{\"a\":\"$(printf '%02000d' 0)\"}'"
+  call "${prelude}; record_event api; cat '${LOG}.on-disk'; record_events \$'{}\\n{\"title\":\"$(printf '%02000d' 0)\"}'"
   assert_output --regexp 'job@host:  \{"event":"api"\}$'
   run cat "${LOG}.syslog"
   assert_line --index 0 --regexp 'plan-recovery.*job@host \{"event":"api"\}$'
-  assert_line --index 2 --regexp 'job@host \{"a":"0{2000}"\}$'
+  assert_line --index 2 --regexp 'job@host \{"title":"0{2000}"\}$'
 }
 
-@test "an error stays out of syslog" {
-  call "${prelude}; record_event error text='Key (id)=(7) exists'"
-  assert grep -qF 'Key (id)=(7)' "${LOG}"
-  assert [ ! -e "${LOG}.syslog" ]
+@test "syslog gets only the fields that are known to be safe, also of queued events" {
+  export EVENTS='{"event":"error","text":"Key (id)=(7) exists"}
+{"event":"database","database":"app","status":"REPAIR","work":["Key (id)=(7)\",\"host\":\"(7)"]}
+{"event":"start","arguments":"--identity (7)","user":"a\"b","added-later":"(7)"}'
+  call "${prelude}; record_events \"\${EVENTS}\""
+  assert_equal "$(grep -cF '(7)' "${LOG}")" 3
+  assert_equal "$(sed 's/.*job@host //' "${LOG}.syslog")" '{"event":"error"}
+{"event":"database","status":"REPAIR","database":"app"}
+{"event":"start","user":"a\"b"}'
 }
 
 @test "a full disk and a syslog that hangs do not stop a script" {
