@@ -9,6 +9,8 @@
 # Each of the next two lines ends with a #, so that it still works if this file has Windows line endings.
 IFS= read -r first_line <"$0"                                                                          #
 [[ "${first_line}" != *$'\r' ]] || { echo 'ERROR: this file has Windows line endings' >&2 && exit 2; } #
+# A copy that is cut short would check nothing, and exit with 0.
+awk '/^main "\$@"$/ { whole = 1 } END { exit !whole }' "$0" || { echo 'ERROR: this file is incomplete' >&2 && exit 2; }
 set -euo pipefail
 export LC_ALL=C
 shopt -s globstar dotglob nullglob

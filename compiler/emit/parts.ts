@@ -42,9 +42,11 @@ export const valuesMarker = '# ---- values';
 /** The name under which the output of `plan review --digests` lists the shared runtime. */
 export const runtimeName = 'frame';
 
-/** Returns the code of a script that is the same on every host, by removing the header and the block of constants. */
+/** Returns the code of a script that is the same on every host, without the header's comments and the block of constants. */
 export function removeHeaderAndConstants(script: string): string {
-  return script.slice(script.indexOf('\n\n')).replace(/^# ---- values\n(?:.+\n)*/mu, '');
+  const end = script.indexOf('\n\n');
+  const opening = script.slice(0, end).replace(/^#.*\n?/gmu, '');
+  return opening + script.slice(end).replace(/^# ---- values\n(?:.+\n)*/mu, '');
 }
 
 /**

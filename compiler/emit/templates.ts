@@ -13,6 +13,9 @@ const folder = new URL('templates/', packageRoot);
 export function loadTemplates() {
   const read = (name: string) => readFileSync(new URL(name, folder), 'utf8');
   const listFiles = (directory: string) => readdirSync(new URL(directory, folder)).sort();
+  // A script that is cut short would do nothing, and exit with 0. The check for that has to precede the header, because
+  // the cut may be in the header.
+  const readScript = (name: string) => read(name).replace(/^#!.*\n/u, () => read('opening.sh'));
   const readRuntime = (name: string) =>
     `${read(`runtime/${name}.sh`)}\n${read('runtime/common.sh')}`.trimEnd();
   const modules = loadLibraryModules();
@@ -21,8 +24,8 @@ export function loadTemplates() {
     /** The header and own code of each kind of script, without the library functions. */
     scripts: Object.fromEntries(scripts) as Readonly<Record<Role, string>>,
     /** The outer template of a script, into which its header, constants, code and functions are inserted. */
-    script: read('script.sh.hbs'),
-    /** The first lines of every script, which restart it in a clean environment. */
+    script: readScript('script.sh.hbs'),
+    /** The lines after the header of every script, which restart it in a clean environment. */
     preamble: read('preamble.sh.hbs'),
     /** The shared runtime that ends each script. check.sh gets a variant without the functions that make changes. */
     runtimes: { apply: readRuntime('apply'), check: readRuntime('check') },
@@ -35,14 +38,14 @@ export function loadTemplates() {
      * The template of recover.sh, with the files of templates/recover/ inlined. They are inlined because link.ts
      * searches a single text for the library functions that a script calls.
      */
-    recover: read('recover.sh.hbs').replace(/^\{\{> ([\w-]+)\}\}\n/gmu, (_, part: string) =>
+    recover: readScript('recover.sh.hbs').replace(/^\{\{> ([\w-]+)\}\}\n/gmu, (_, part: string) =>
       read(`recover/${part}.sh.hbs`),
     ),
-    setUp: read('set-up.sh.hbs'),
-    saveImages: read('save-images.sh.hbs'),
-    serveImages: read('serve-images.sh.hbs'),
-    triage: read('triage.sh.hbs'),
-    watch: read('watch.sh.hbs'),
+    setUp: readScript('set-up.sh.hbs'),
+    saveImages: readScript('save-images.sh.hbs'),
+    serveImages: readScript('serve-images.sh.hbs'),
+    triage: readScript('triage.sh.hbs'),
+    watch: readScript('watch.sh.hbs'),
     /** The functions that only triage.sh and watch.sh call. */
     monitoringLibrary: loadMonitoringFunctions(modules.length + 1),
     alerts: read('alerts.yml.hbs'),

@@ -15,7 +15,7 @@ run_child_script() {
   return "${status}"
 }
 
-# Succeeds if a script exists, and has its last line. Without that line, bash would do nothing, and exit with 0.
+# Succeeds if a script exists, and has its last line. An empty script cannot notice that itself, and exits with 0.
 is_complete_script() { [[ -f "$1" ]] && has_match -xF 'main "$@"' -- "$1"; }
 
 # Runs another script of this bundle, and exits if it fails. Passes on common options such as --verbose.
