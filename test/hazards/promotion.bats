@@ -197,7 +197,7 @@ finish_recovery() {
   assert_equal "$(get_rows host-2 'pgdata.set-aside-*')" '0 1 2'
   recovered host-3 'Log in to host-1'
   finish_recovery REPAIR
-  rm -- "$(here plan-recovery/repairs/app)"
+  recovered host-1 'The recovery is finished' --accept "$(get_acceptance_id)"
   finish_recovery
 }
 

@@ -205,6 +205,9 @@ undecided() {
   assert_sound
 }
 
+# Prints the ID with which the latest output offers to accept a database's findings.
+get_acceptance_id() { sed -n 's/.*bash recover.sh --accept //p' <<<"${output}" | tail -n 1; }
+
 # type_on HOST 'BUNDLE/SCRIPT [OPTION...]' [LINE...] powers the host on, runs the command in a terminal there, and types
 # these lines.
 type_on() {

@@ -178,16 +178,18 @@ get_recorded_decisions() { cat -- "${WORLD}/state/keys/$(get_state current)/plan
 }
 
 @test "no host calls the recovery finished while a database needs a decision" {
+  local id
   world_after "${verify}"
   mkdir "$(here plan-recovery/repairs)"
   echo 'rows may be missing' >"$(here plan-recovery/repairs/app)"
   undecided app
+  id=$(get_acceptance_id)
+  rm "$(here plan-recovery/repairs/app)" # the warning is in etcd by now
   assert_next host-1 'app still needs your decision'
   assert_ended 3
   assert_next host-2 'Next: Log in to host-1'
   assert_line --partial 'Unfinished: your decision on app'
-  rm "$(here plan-recovery/repairs/app)"
-  recovered host-1 'The recovery is finished'
+  recovered host-1 'The recovery is finished' --accept "${id}"
   assert_next host-2 'The recovery is finished'
 }
 

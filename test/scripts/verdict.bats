@@ -4,8 +4,6 @@ load case
 
 set_patroni_config() { set_state "keys/$(get_state current)/%patroni%app:n1%config" "$1"; }
 
-get_acceptance_id() { sed -n 's/.*bash recover.sh --accept //p' <<<"${output}" | tail -n 1; }
-
 add_repair_note() {
   mkdir -p "$(here plan-recovery/repairs)"
   echo "rows may be missing (noted $1)" >>"$(here plan-recovery/repairs/app)"

@@ -28,17 +28,6 @@ delete_missed_commit_records() {
   run etcdctl_timed del --prefix "plan-recovery/losses/${database}/"
 }
 
-# Saves a warning that a database may be missing rows or objects. A new warning makes the next verification compare all
-# tables. Verification keeps showing the warning until the operator deletes its file. Each warning gets a timestamp, so
-# that a repeat of an earlier warning also counts as new.
-save_missing_rows_warning() {
-  local database="$1" note="$2"
-  local time
-  printf -v time ' (noted %(%F %T)T)' -1
-  run mkdir -p -- plan-recovery/repairs
-  run tee -a -- "plan-recovery/repairs/${database}" <<<"${note//$'\n'/${time}$'\n'}${time}"
-}
-
 # Records in etcd that a promotion has been checked for skipped commits, so that verification need not compare all
 # tables. `timeline` identifies the promotion as DATABASE:NODE/CHECKSUM. The checksum is taken of the timeline history
 # file that Postgres wrote at the promotion.

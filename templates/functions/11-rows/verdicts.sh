@@ -21,13 +21,11 @@ save_comparison_result() {
 #   nodes     each node's result of sql_find_irregularities
 gather_row_divergence_evidence() {
   local database="$1" database_name="$2" primaries="$3"
-  local verdict losses age listing instance checked sql answers notes=''
+  local verdict losses age listing instance checked sql answers notes
   local -a questions=()
   verdict=$(get_comparison_result "${database}") && losses=$(get_recorded_missed_commits "${database}") || return
   age=$(get_incident_age) || return
-  if [[ -e "plan-recovery/repairs/${database}" ]]; then
-    notes=$(sort -u -- "plan-recovery/repairs/${database}") || return
-  fi
+  notes=$(get_missing_rows_warnings "${database}") || return
   listing=$(jq -r 'input.checked as $checked | to_entries[] | "\(.value) \($checked[.key] // "")"' \
     <<<"${primaries} ${verdict}") || return
   while read -r instance checked; do

@@ -1,6 +1,7 @@
 # Lets the operator accept REPAIR and AT RISK findings with --accept ID. recover.sh exits with 0 only once every such
 # finding is corrected or accepted. An ID covers only the findings that were shown with it. An acceptance expires when
-# the finding disappears or the recovery ends. If the finding returns, it is reported again.
+# the finding disappears, or when a new recovery begins. If the finding returns, it is reported again.
+# A saved warning about missing rows is different, because it describes a past event: accepting it closes it for good.
 
 # Updates the verification reports in REPORTS: marks the accepted findings, and adds an --accept ID for any other REPAIR
 # or AT RISK findings. Pass `apply` as the `mode` if verification has saved its new warnings about missing rows.
@@ -27,10 +28,8 @@ mark_accepted_findings() {
 # run uses the identity to recognize an accepted finding.
 add_finding_identities() {
   local database="$1" mode="$2"
-  local notes=''
-  if [[ -e "plan-recovery/repairs/${database}" ]]; then
-    notes=$(sort -u -- "plan-recovery/repairs/${database}") || return
-  fi
+  local notes
+  notes=$(get_missing_rows_warnings "${database}") || return
   jq_identify_findings -c --arg database "${database}" --arg mode "${mode}" --arg notes "${notes}" <<<"${REPORTS}"
 }
 
@@ -56,11 +55,14 @@ save_changed_acceptances() {
 # Saves a database's accepted findings in etcd, and records the --accept ID so that it cannot be used again.
 save_accepted_findings() {
   local report="$1"
-  local fields database ids record findings finding
-  fields=$(jq -r --arg recovery "${RECOVERY_ID}" \
-    '"\(.id) \([.used_acceptance_id | values]) \({$recovery, findings: .accepted_findings})"' <<<"${report}")
+  local fields database ids record warnings findings finding
+  # The identity of the warnings is their text. They are marked in their own keys, so the record leaves them out.
+  warnings=$(jq -r 'first(.findings[] | select(.rule == "repair-note" and .is_accepted).identity)' <<<"${report}")
+  fields=$(jq -r --arg recovery "${RECOVERY_ID}" --arg warnings "${warnings}" \
+    '"\(.id) \([.used_acceptance_id | values]) \({$recovery, findings: (.accepted_findings - [$warnings])})"' <<<"${report}")
   read -r database ids record <<<"${fields}"
   record_approval_ids_as_applied "${database}" "${ids}"
+  put_warnings_in_etcd "${database}" "${warnings}" "${RECOVERY_ID}"
   # Change: etcdctl put plan-recovery/accepted/<database>
   run etcdctl_timed put "plan-recovery/accepted/${database}" <<<"${record}"
   if [[ "${ids}" == '[]' ]]; then return 0; fi

@@ -41,22 +41,22 @@ add | . as $db | (.nodes | length) as $nodes | [.instances[]? | select(.state.is
   ($replicas[] | slot_snapshot_rules($db)),
   (select($has_all_nodes) | $primaries[] | unused_slot_rules($primaries))] as $readiness
 # Collect the warnings about missing rows (`notes`) that have to be saved:
-# - each warning that is not saved yet
+# - each warning that is not saved yet. One that was accepted in an earlier recovery does not count as saved
 # - each warning that another host has left in etcd
 # - a warning about a fault that has come back. If rows were compared after the warning was saved, the fault
 #   had ended by then, because rows are never compared during such a fault
-| [.notes[]?] as $listed
+| ([.notes[]?] - [.earlier_notes[]?]) as $listed
 | ($listed - (.verdict.notes // "" | split("\n"))) as $uncompared
 | def unless_in($earlier): .note | values | select(IN($earlier[] | sub(" \\(noted [^)]*\\)$"; "")) | not);
   ([($basics[] | unless_in(if is_fault then $uncompared else $listed end)), ($readiness[] | unless_in($listed)),
     .remote_notes[]?] | unique) as $new_notes
-| ($listed + $new_notes | unique) as $notes
+| ([.notes[]?] + $new_notes | unique) as $notes
 
 # Schemas and rows are compared only if all nodes answer and have no basic fault, such as broken replication.
 | ($has_all_nodes and (any($basics[]; is_fault) | not)) as $is_comparable
 | [select($is_comparable) | schema_rules($primaries)] as $schemas
 | [select($is_comparable and (any($schemas[]; is_fault) | not)) | row_rules($primaries; $notes)] as $rows
-| ($basics + $readiness + [saved_warning_rules($notes)] + $schemas + $rows) as $all
+| ($basics + $readiness + [saved_warning_rules($notes - [.accepted_notes[]?])] + $schemas + $rows) as $all
 | . + {
   findings: [statuses[][0] as $status | $all[] | select(.status == $status) | {rule, status, text, about}],
   status: first((statuses[] | select(IN(.[0]; $all[].status))[1]), "ok"),

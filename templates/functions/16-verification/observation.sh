@@ -6,14 +6,12 @@
 # and command-line options that apply to all databases.
 gather_database_facts() {
   local database="$1" context="$2"
-  local description selection name saved_metadata facts round answers='' bulk notes='' silent
+  local description selection name saved_metadata facts round answers='' bulk notes silent
   if ! description=$(get_database "${database}"); then
     echo "{\"id\": \"${database}\", \"blocker\": \"unreadable\"}"
     return
   fi
-  if [[ -e "plan-recovery/repairs/${database}" ]]; then
-    notes=$(sort -u -- "plan-recovery/repairs/${database}") || return
-  fi
+  notes=$(get_local_warnings "${database}") || return
   selection=$(jq_select_facts -nrc --arg notes "${notes}" <<<"${description} ${context}") || return
   { read -r name && read -r saved_metadata && read -r facts; } <<<"${selection}"
   # --skip-verification applies only to the final verification, not to the check before a new node is opened to clients.

@@ -253,10 +253,10 @@ def unused_slot_rules($primaries): .node as $node | .spock.idle_slots[]?
     "the slot \(.) has no subscriber, and retains WAL"; run_on($node; "SELECT pg_drop_replication_slot(\(quoted));"))
     + {about: [$node, .]};
 
-# Reports the saved warnings that rows may be missing ($notes), until the operator deletes their file.
+# Reports the saved warnings that rows may be missing ($notes), until the operator accepts them.
 def saved_warning_rules($notes): ($notes[] | rule("repair-note"; "repair"; . != ""; .; empty)),
   rule("repair-note"; "repair"; $notes != []; "when you have dealt with the warnings above (see Repairing a node in databases.md), "
-    + "delete \(.run.data_dir)/plan-recovery/repairs/\(.id)"; empty);
+    + "close them with --accept on the recovery host"; empty);
 
 # Whether the operator has approved a difference between the schemas. etcd has each approved difference as a
 # line of JSON. Earlier releases stored the lines of the sentence that is built here, so it must not change.

@@ -4,6 +4,7 @@
 # is broken or could not be verified.
 verify_databases() {
   local chosen="${1:-}"
+  publish_local_warnings
   REPORTS=$(assess_databases "${chosen}")
   run_verification_actions "${REPORTS}"
   if has_requested_action restart "${REPORTS}"; then
@@ -119,7 +120,7 @@ run_verification_actions() {
   while read -r database action argument; do
     case "${action}" in
       note) save_missing_rows_warning "${database}" "${argument}" ;;
-      forget) # another host's warning about missing rows is now in a local file, so delete it from etcd
+      forget) # another host's warning about missing rows is now saved with its time, so delete the original
         # Rarely: rows may be missing
         # Change: etcdctl del plan-recovery/repairs/<instance>
         run etcdctl_timed del "plan-recovery/repairs/${argument}"

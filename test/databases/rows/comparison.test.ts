@@ -1,8 +1,6 @@
 // @module-tag slow
 // When rows are read, and what that costs a database that is in use.
 
-import { rmSync } from 'node:fs';
-import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { expectExit } from '../host.ts';
 import { type Site, startSurvivors } from './survivors.ts';
@@ -231,7 +229,7 @@ test(
 );
 
 test('a schema change that reached one survivor is named, until it is made or approved', async () => {
-  const { loseN3, removeN3, verify, verifyWith, onlyOn, directory } = await startSurvivors(
+  const { loseN3, removeN3, verify, verifyWith, onlyOn } = await startSurvivors(
     `CREATE TABLE customers (id int PRIMARY KEY, name varchar(10)); CREATE TYPE public.state AS ENUM ('new')`,
   );
   await loseN3('ALTER TABLE customers ALTER name TYPE varchar(100)');
@@ -241,7 +239,8 @@ test('a schema change that reached one survivor is named, until it is made or ap
   expectExit(await removeN3('--accept-divergence', 'db1'), 0);
   expectExit(await verify(), 0, /db1 +REPAIR/u, widened);
   onlyOn('n2', 'ALTER TABLE customers ALTER name TYPE varchar(100)');
-  rmSync(join(directory, 'plan-recovery/repairs/db1'));
+  const acceptance = (await verify()).output.match(/--accept \w{8}$/gmu)?.at(-1);
+  expectExit(await verifyWith(`${acceptance}`), 0, 'accepted: ');
   expectExit(await verify(), 0, /db1 +ok/u);
 
   onlyOn(
