@@ -20,6 +20,14 @@ roll_back_after() {
   recovered host-1 'Next: host-2/6-reattach.sh' "${fenced[@]}"
 }
 
+# A host that no recovery has changed cannot tell whether the restored cluster is running elsewhere.
+nothing_to_roll_back() {
+  clear_journal
+  applied "$1"
+  assert_line --index -1 --regexp 'Nothing to roll back: .* on another server, roll it back there'
+  assert_equal "$(changes)" ''
+}
+
 @test "rollback after phase 1" { roll_back_after "${prepare}"; }
 # bats test_tags=exhaustive
 @test "rollback after phase 2" { roll_back_after "${restore}"; }
@@ -31,7 +39,7 @@ roll_back_after() {
   local host
   world_before "${reattach}"
   applied "${undo}" --drop-writes-since-restore
-  already_done "${undo_host_2}"
+  nothing_to_roll_back "${undo_host_2}"
   for host in host-1 host-2; do in_world scale_service "control-plane_${host}" 1; done
   in_world schedule_tasks
   settle
@@ -45,13 +53,13 @@ roll_back_after() {
 
 @test "without a recovery, there is nothing to roll back" {
   build_world "${three}"
-  already_done "${undo}"
+  nothing_to_roll_back "${undo}"
 }
 
 @test "a rollback does not ask for a Swarm that phase 1 has not revived yet" {
   build_world "${three}"
   killed_at 'docker swarm init*' "${prepare}" "${fenced[@]}"
-  already_done "${undo}"
+  nothing_to_roll_back "${undo}"
   recovered host-1 'Next: host-2/6-reattach.sh' "${fenced[@]}"
 }
 

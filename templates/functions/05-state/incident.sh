@@ -20,6 +20,18 @@ is_cluster_verified() {
   has_same_items "${record%% repair:*}" "verified ${REGISTERED_HOSTS//$'\n'/ }"
 }
 
+# Succeeds if losing the given hosts (separated by commas) begins a new incident, because the previous one has ended with
+# a verification that these hosts have passed. `record` is the value of the etcd key plan-recovery/incident.
+is_new_incident() {
+  local record="$1" lost="$2"
+  local host
+  is_cluster_verified "${record}" || return
+  for host in ${lost//,/ }; do
+    if is_registered "${host}"; then return 0; fi
+  done
+  return 1
+}
+
 # Prints the databases for which the last verification has asked the operator to decide something, separated by commas.
 # The argument is the value of the etcd key plan-recovery/incident.
 get_databases_awaiting_decision() {

@@ -34,6 +34,18 @@ is_recovery_of_this_bundle() {
     || [[ "${recovery_id}" =~ ^"${CLUSTER}-${RECOVERY_HOST}"-[0-9a-f]+-[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
 }
 
+# Succeeds if the recovery with the given ID was begun with another bundle, whichever its recovery host is.
+is_recovery_of_other_bundle() {
+  local recovery_id="$1"
+  [[ -n "${recovery_id}" && "${recovery_id}" != *-"${RUN_DIGEST}"-* && "${recovery_id}" != *."${PLAN_FAMILY}"* ]]
+}
+
+# Prints how the operator can recognize the bundle that began a recovery. The argument is the recovery's name or ID.
+describe_bundle_of_recovery() {
+  local without_number="${1%-*}"
+  echo "the bundle whose recover.sh contains ${without_number##*-}"
+}
+
 # Prints a new ID for the recovery in RUN_DIR. The ID has a random suffix because the directory's name, PLAN-N, is not
 # unique: a rebuilt machine counts from 1 again.
 generate_recovery_id() {
@@ -249,12 +261,16 @@ get_recovery_id_from_etcd() { etcdctl_timed get --print-value-only plan-recovery
 # Exits unless etcd answers, accepts this host's certificate and password, and was restored with this bundle. Sets
 # RECOVERY_ID and RUN_DIR from the ID that phase 4 has written to etcd.
 require_restored_cluster() {
-  local finish="finish phases 1 to 4 first: on ${RECOVERY_HOST}, run bash recover.sh"
+  local bundle finish="finish phases 1 to 4 first: on ${RECOVERY_HOST}, run bash recover.sh"
   export ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}"
   if ! is_listening "${RECOVERY_ETCD}"; then die 75 "etcd at ${RECOVERY_ETCD} does not answer" "${finish}"; fi
   if ! { RECOVERY_ID=$(get_recovery_id_from_etcd); } 2>"${SCRATCH}/error"; then
     require_no_login_or_tls_error "$(<"${SCRATCH}/error")"
     die 75 "etcd at ${RECOVERY_ETCD} does not answer" "run this script again in a minute, or ${finish}"
+  fi
+  if is_recovery_of_other_bundle "${RECOVERY_ID}"; then
+    bundle=$(describe_bundle_of_recovery "${RECOVERY_ID}")
+    finish="to continue its latest recovery, use ${bundle}. For a new recovery, ${finish}"
   fi
   if ! is_recovery_of_this_bundle "${RECOVERY_ID}"; then
     die 78 "the cluster at ${RECOVERY_ETCD} was not restored with this bundle" \

@@ -3,14 +3,22 @@
 
 # Exits unless the cluster has quorum, is not split in two, and has no unfinished recovery.
 # The cluster need not have been restored by this bundle, as it must be for require_restored_cluster. If it was not,
-# this function sets MUST_PUBLISH_RECOVERY_ID, because the scripts need a recovery ID in etcd.
+# this function sets MUST_PUBLISH_RECOVERY_ID, because the scripts need a recovery ID in etcd. It also does so if that
+# recovery has ended, so that the loss of TARGET inherits none of its acceptances, saved specs or excused failures.
 require_cluster_with_quorum() {
-  local published
+  local published record
   export ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}"
   published=$(get_recovery_id_from_etcd) \
     || die 75 "etcd at ${RECOVERY_ETCD} does not answer" 'run this script again in a minute'
   if is_recovery_of_this_bundle "${published}"; then
     require_restored_cluster
+    load_host_records
+    record=$(get_recovery_status_from_etcd)
+    if is_new_incident "${record}" "${TARGET}"; then
+      select_latest_recovery_dir
+      select_next_recovery_dir
+      MUST_PUBLISH_RECOVERY_ID='yes'
+    fi
     return
   fi
   select_latest_recovery_dir
