@@ -11,7 +11,7 @@ import {
 } from '../compiler/drill/operator/operator.ts';
 import { findMoments } from './lab/every-step.ts';
 import { type Habits, listRules } from './lab/spock/advice.ts';
-import { drawAtRandom, nameDraw, parseDraw } from './lab/spock/draw.ts';
+import { everyShape, nameDraw, parseDraw } from './lab/spock/draw.ts';
 import type { Incident } from './lab/spock/incident.ts';
 import { findDeployCommands } from './lab/spock/next-deploy.ts';
 import { findDifferences, findStrayProbes, type Instance } from './lab/spock/oracle.ts';
@@ -67,12 +67,9 @@ test.each([
   expect(compareVerdicts('db2', output, findings).agrees).toBe(false);
 });
 
-test('a seed decides the draws, and each can be repeated by its name', () => {
-  const draws = Array.from({ length: 60 }, (_, index) => drawAtRandom(`1 ${index}`));
-  expect(drawAtRandom('1 0')).toEqual(draws[0]);
-  expect(new Set(draws.map(({ shape }) => shape)).size).toBe(6);
-  expect(new Set(draws.map(({ survivors }) => survivors[0])).size).toBe(3);
-  for (const draw of draws) {
+test('an incident can be repeated by its name', () => {
+  for (const name of everyShape) {
+    const draw = parseDraw(name, '1');
     expect(parseDraw(nameDraw(draw, 'host-3'), '')).toEqual({ ...draw, survivors: ['host-3'] });
   }
   expect(() => parseDraw('return:busy', '')).toThrow('no incident return:busy');

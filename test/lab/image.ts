@@ -2,7 +2,7 @@
 
 import { createHash } from 'node:crypto';
 import { mkdir, mkdtemp, readFile, rename, rm } from 'node:fs/promises';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { $ } from 'zx';
 import { buildStandIn } from './stand-in/build.ts';
@@ -24,14 +24,14 @@ const cache = fileURLToPath(new URL('../../.cache/lab/', import.meta.url));
  * A real binary's generation is given by `PLAN_LAB_GENERATION`; it has no other.
  */
 export async function controlPlane(generation: '0.6' | '0.9'): Promise<ControlPlane> {
-  await mkdir(cache, { recursive: true });
   const real = process.env.PLAN_LAB_CONTROL_PLANE;
-  if (real !== undefined) {
-    const name = real.split('/').at(-1) ?? real;
-    return { name, generation: realGeneration(), image: await pack(real) };
-  }
+  if (real !== undefined) return packControlPlane(real);
   const binary = await buildStandIn();
   return { name: 'stand-in', generation, image: await pack(binary) };
+}
+
+export async function packControlPlane(real: string): Promise<ControlPlane> {
+  return { name: basename(real), generation: realGeneration(), image: await pack(real) };
 }
 
 /** The generation of the real binary under test. */
@@ -41,6 +41,7 @@ export function realGeneration(): '0.6' | '0.9' {
 
 /** Packs the binary, a static shell for debugging, and the directories that a container needs. */
 async function pack(binary: string): Promise<string> {
+  await mkdir(cache, { recursive: true });
   const digest = createHash('sha256')
     .update(await readFile(binary))
     .digest('hex')

@@ -82,6 +82,10 @@ const here = fileURLToPath(new URL('.', import.meta.url));
 /** A folder that every machine mounts, like an NFS share. It outlives them all. */
 export const sharedFolder = '/mnt/shared';
 
+/** Where this computer keeps that folder. */
+export const sharedFolderOf = ({ state }: Network): string =>
+  join(state.directory, 'machines/shared');
+
 /** The status of a command that was killed, as a power cut does. */
 export const killedStatus = 137;
 

@@ -20,8 +20,7 @@ import { getAddressOptions, handOverToken, hostOf, tokenFile } from '../cluster.
 import { findTable } from '../database-table.ts';
 import { waitForRestart } from '../every-step.ts';
 import { heal, killedStatus, until } from '../machines.ts';
-import { returnHosts } from '../stage.ts';
-import { clientEnvironment, type Database, runInInstance } from './databases.ts';
+import type { Database } from './databases.ts';
 import type { Command, Incident } from './incident.ts';
 import { choosePrimary } from './partition.ts';
 import { serveSavedImages } from './registry.ts';
@@ -33,6 +32,10 @@ export type Habits = {
   readonly onVerdict?: (output: string) => Promise<void>;
   /** Stops the operator before a step. */
   readonly stopsBefore?: (step: Step) => boolean;
+  /** The hosts whose old machines the operator cannot power on. */
+  readonly lostForGood?: readonly string[];
+  /** Reactions to more advice. They come before the usual ones. */
+  readonly rules?: readonly Rule[];
 };
 
 /** The options that the operator adds when an error or the final table suggests them. */
@@ -70,10 +73,11 @@ export function listRules(incident: Incident, habits: Habits): readonly Rule[] {
       : [step];
   return [
     repeatAfterPowerCut(incident),
+    ...(habits.rules ?? []),
     actOnVerdict(incident, habits),
     choosePrimary(incident),
     ...(habits.isImpatient === true ? [promoteEarly(incident)] : []),
-    powerClientsOn(incident),
+    powerClientsOn(incident, habits),
     createNextHostRule(travel),
     finishInterruptedJoin,
     typeRemedies(incident),
@@ -89,9 +93,9 @@ export function listRules(incident: Incident, habits: Habits): readonly Rule[] {
 }
 
 async function takeStep(incident: Incident, step: Step): Promise<Command> {
-  const { stage, cluster } = incident;
+  const { cluster, access } = incident;
   const target = hostOf(cluster, step.host);
-  if (target.machine.power.pid === null) await returnHosts(stage, cluster, [step.host]);
+  if (target.machine.power.pid === null) await access.powerOn([step.host]);
   await heal(target.machine);
   if (step.options.includes('--writes-paused')) await incident.pauseWrites();
   const typed = addOptions(step, ...getAddressOptions(target), '--yes');
@@ -135,15 +139,16 @@ function promoteEarly({ commands }: Incident): Rule {
 }
 
 /** A client host that returns needs no script, so the advice is only to start it. */
-function powerClientsOn({ stage, cluster }: Incident): Rule {
+function powerClientsOn({ cluster, access }: Incident, { lostForGood = [] }: Habits): Rule {
   return async ({ step, output }) => {
     const off = cluster.hosts
       .filter(({ mode, machine }) => mode === 'client' && machine.power.pid === null)
-      .map(({ id }) => id);
+      .map(({ id }) => id)
+      .filter((id) => !lostForGood.includes(id));
     const error = /ERROR: .*/u.exec(output)?.[0] ?? '';
     const advice = /Power these client hosts on now.*/u.exec(output)?.[0] ?? '';
     if (!off.some((id) => (error + advice).includes(id))) return;
-    await returnHosts(stage, cluster, off);
+    await access.powerOn(off);
     return error === '' ? undefined : [step];
   };
 }
@@ -234,20 +239,19 @@ function findStatements(output: string, databases: readonly Database[]): readonl
   );
 }
 
-/** Runs it inside the primary's container, as the manual says, because a closed node admits nobody from outside. */
-async function runStatement({ cluster, record }: Incident, statement: Statement): Promise<void> {
-  const { database, node, sql } = statement;
-  const psql = ['psql', '-XAt', '-U', 'pgedge', clientEnvironment.PGDATABASE, '--command'];
-  for (const host of database.nodes.find(({ name }) => name === node)?.host_ids ?? []) {
-    const instance = { databaseId: database.id, node, host };
-    const isReplica = await runInInstance(cluster, instance, [
-      ...psql,
-      'SELECT pg_is_in_recovery()',
-    ]).catch(() => null);
-    if (isReplica !== 'f\n') continue;
-    await record(`${database.id}/${node}=# ${sql}`);
-    await runInInstance(cluster, instance, [...psql, sql]);
-    return;
+async function runStatement({ access, record }: Incident, statement: Statement): Promise<void> {
+  const { database, sql } = statement;
+  for (const node of database.nodes.filter(({ name }) => name === statement.node)) {
+    for (const host of node.host_ids) {
+      const instance = { databaseId: database.id, node, host };
+      const isReplica = await access
+        .queryLocally(instance, 'SELECT pg_is_in_recovery()')
+        .catch(() => null);
+      if (isReplica !== 'f\n') continue;
+      await record(`${database.id}/${node.name}=# ${sql}`);
+      await access.queryLocally(instance, sql);
+      return;
+    }
   }
-  throw new Error(`${database.id} has no primary of ${node} to run this on: ${sql}`);
+  throw new Error(`${database.id} has no primary of ${statement.node} to run this on: ${sql}`);
 }

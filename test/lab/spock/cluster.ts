@@ -1,7 +1,20 @@
 // A lab cluster that is installed as the Control Plane's guide says, and can create real databases.
 
-import { type Cluster, controlPlaneImage, createCluster, hostOf, importImage } from '../cluster.ts';
-import { copyIn, run } from '../machines.ts';
+import {
+  ask,
+  type Cluster,
+  controlPlaneImage,
+  createCluster,
+  deployStack,
+  type Host,
+  hostOf,
+  importImage,
+  settleCluster,
+  stackFile,
+  waitHealthy,
+} from '../cluster.ts';
+import type { ControlPlane } from '../image.ts';
+import { copyIn, run, until } from '../machines.ts';
 import { type Stage, servers } from '../stage.ts';
 import { ownImage } from './databases.ts';
 import {
@@ -44,7 +57,6 @@ export async function createSpockCluster(stage: Stage, hosts = servers(3)): Prom
 /** Every host ends up with the Control Plane's image as Swarm pulls it: by its digest, without the tag. */
 async function publishImages(cluster: Cluster, postgresRoot: string): Promise<void> {
   const { machine } = hostOf(cluster, 'host-1');
-  await importImage(cluster, machine);
   await copyIn(machine, postgresRoot, '/var/tmp/postgres.tar');
   const settings = ['--change', 'USER postgres', '--change', 'ENV LANG=C.UTF-8'];
   for (const image of postgresImages) {
@@ -52,12 +64,40 @@ async function publishImages(cluster: Cluster, postgresRoot: string): Promise<vo
     await run(machine, ['docker', 'push', image]);
   }
   await run(machine, ['rm', '/var/tmp/postgres.tar']);
+  await publishControlPlane(cluster);
+}
+
+async function publishControlPlane(cluster: Cluster): Promise<void> {
+  const { machine } = hostOf(cluster, 'host-1');
+  await importImage(cluster, machine);
   await run(machine, ['docker', 'push', controlPlaneImage]);
   await run(machine, ['docker', 'rmi', controlPlaneImage]);
   const digest = await makeMultiPlatform(cluster.network, controlPlaneImage);
   await Promise.all(
     cluster.hosts.map(({ id }) => pullImages(cluster, id, `${controlPlaneImage}@${digest}`)),
   );
+}
+
+/** Publishes another Control Plane under the same tag, and deploys the stack again. */
+export async function upgradeSpockCluster(
+  cluster: Cluster,
+  controlPlane: ControlPlane,
+): Promise<void> {
+  const getVersion = async (host: Host) => {
+    const { status, text } = await ask(cluster, host, 'GET', '/v1/version');
+    return status === 200 ? text : undefined;
+  };
+  const first = hostOf(cluster, 'host-1');
+  const oldVersion = await getVersion(first);
+  await publishControlPlane({ ...cluster, controlPlane });
+  await deployStack(first, stackFile, true);
+  for (const host of cluster.hosts) {
+    await until(`the upgrade of ${host.id}`, 300, async () =>
+      [undefined, oldVersion].includes(await getVersion(host)) ? null : true,
+    );
+  }
+  await waitHealthy(cluster, first);
+  await settleCluster(cluster);
 }
 
 /** Swarm pulls nothing on these machines, so no measurement includes a download. */
@@ -74,7 +114,7 @@ export async function pullImages(
 /** A version manifest that makes our image the default. */
 function buildManifest(): string {
   const postgres = {
-    postgres_version: process.env.PLAN_LAB_POSTGRES_VERSION ?? '18.4',
+    postgres_version: process.env.PLAN_LAB_POSTGRES_VERSION ?? '18.6',
     spock_version: '5',
     image: imageName,
     stability: 'stable',

@@ -17,6 +17,8 @@ export type Database = {
   readonly nodes: readonly DatabaseNode[];
   /** More fields of the spec, such as {@link withBackups}. */
   readonly spec?: Readonly<Record<string, unknown>>;
+  /** More settings of Postgres. */
+  readonly settings?: Readonly<Record<string, string>>;
 };
 
 /** A pgBackRest repository on the machines' shared folder, which stands in for S3. */
@@ -36,33 +38,37 @@ export const clientEnvironment = { PGUSER: 'admin', PGPASSWORD: 'lab-only', PGDA
 export const applicationUser = 'clerk';
 
 export async function createEmptyDatabase(cluster: Cluster, database: Database): Promise<void> {
-  const { id, nodes } = database;
+  const { id } = database;
+  await runTask(cluster, id, 'POST', '/v1/databases', { id, spec: buildSpec(database) });
+}
+
+export function buildSpec({ nodes, spec, settings }: Database): object {
   const { PGUSER: username, PGPASSWORD: password, PGDATABASE: name } = clientEnvironment;
-  const spec = {
+  return {
     database_name: name,
     database_users: [
       { username, password, db_owner: true, attributes: ['SUPERUSER', 'LOGIN'] },
       { username: applicationUser, password, attributes: ['LOGIN'] },
     ],
     // The rehearsal asks for the second setting. Without it, recent releases of Spock leave a database AT RISK.
-    postgresql_conf: { shared_buffers: '32MB', 'spock.failover_slots_database': name },
+    postgresql_conf: { shared_buffers: '32MB', 'spock.failover_slots_database': name, ...settings },
     nodes,
-    ...database.spec,
+    ...spec,
   };
-  await runTask(cluster, id, 'POST', '/v1/databases', { id, spec });
 }
 
 export async function createWritesTable(cluster: Cluster, node: DatabaseNode): Promise<void> {
   await query(cluster, node, 'CREATE TABLE IF NOT EXISTS writes (id uuid PRIMARY KEY)');
 }
 
-/** Sends a request that changes a database, and waits for its task to complete. */
+/** Sends a request that changes a database, and waits for its task to end as expected. */
 export async function runTask(
   cluster: Cluster,
   databaseId: string,
   method: 'POST' | 'DELETE',
   path: string,
   body?: unknown,
+  expected: 'completed' | 'failed' = 'completed',
 ): Promise<void> {
   const host = hostOf(cluster, 'host-1');
   const response = await mustAnswer(cluster, host, method, path, [200], body, 330);
@@ -76,8 +82,10 @@ export async function runTask(
       `/v1/databases/${databaseId}/tasks/${task.task_id}`,
     );
     const status = (answer.body as { readonly status?: string } | null)?.status;
-    if (status === 'failed') throw new Error(`${method} ${path}: ${answer.text}`);
-    return status === 'completed' || (method === 'DELETE' && answer.status === 404) || null;
+    if (status === expected || (method === 'DELETE' && answer.status === 404)) return true;
+    if (status === 'failed' || status === 'completed')
+      throw new Error(`${method} ${path}: ${answer.text}`);
+    return null;
   });
 }
 

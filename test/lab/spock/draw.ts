@@ -1,4 +1,4 @@
-// Turns names on the command line, or a seed, into a series of incidents.
+// Turns names on the command line into a series of incidents.
 
 import { createHash } from 'node:crypto';
 import { recipeSurvivor } from './recipe.ts';
@@ -80,24 +80,6 @@ export const everyShape: readonly string[] = [
   ...basicShapes,
   ...basicShapes.map((name) => `${name}:idle`),
 ];
-
-export function drawAtRandom(key: string): Draw {
-  return {
-    shape: shuffle(basicShapes, `${key} shape`)[0],
-    isIdle: shuffle([true, false], `${key} load`)[0],
-    hasBackup: shuffle([true, true, true, false], `${key} backup`)[0],
-    hasDrift: false,
-    hasPgbench: false,
-    followsRecipe: false,
-    hasRegistry: false,
-    hasNameServer: true,
-    hasQuickRevival: true,
-    hasNextFailures: false,
-    hasPowerCuts: false,
-    hasDeploy: false,
-    survivors: shuffle(hosts, key),
-  };
-}
 
 /** The name that {@link parseDraw} accepts for the same incident. */
 export function nameDraw(draw: Draw, survivor?: string): string {

@@ -6,11 +6,37 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { type Cluster, hostOf, restartDocker, settleCluster } from '../cluster.ts';
 import { attempt, until } from '../machines.ts';
 import { type Bundle, dockerToRestart, transcripts } from '../operator.ts';
-import type { Stage } from '../stage.ts';
-import { countRowsPerInstance, type Database, query } from './databases.ts';
+import { returnHosts, type Stage } from '../stage.ts';
+import {
+  clientEnvironment,
+  countRowsPerInstance,
+  type Database,
+  type DatabaseNode,
+  query,
+  runInInstance,
+} from './databases.ts';
 import { ordinaryLoad } from './ordinary.ts';
 import { startPgbench } from './pgbench.ts';
 import { type Commit, plainLoad, startRetryingWriter, startWriter } from './writer.ts';
+
+/** What the operator does differently on each orchestrator. */
+export type Access = {
+  readonly powerOn: (hosts: readonly string[]) => Promise<void>;
+  /** Runs SQL on an instance's own host, as the manual says, because a closed node admits nobody from outside. */
+  readonly queryLocally: (
+    instance: { readonly databaseId: string; readonly node: DatabaseNode; readonly host: string },
+    sql: string,
+  ) => Promise<string>;
+};
+
+export function swarmAccess(stage: Stage, cluster: Cluster): Access {
+  const psql = ['psql', '-XAt', '-U', 'pgedge', clientEnvironment.PGDATABASE, '--command'];
+  return {
+    powerOn: (hosts) => returnHosts(stage, cluster, hosts),
+    queryLocally: (instance, sql) =>
+      runInInstance(cluster, { ...instance, node: instance.node.name }, [...psql, sql]),
+  };
+}
 
 export type Site = {
   readonly stage: Stage;
@@ -22,6 +48,8 @@ export type Site = {
   readonly hasPgbench?: boolean;
   /** Where the operator types. */
   readonly directory: string;
+  /** That of Swarm, unless said otherwise. */
+  readonly access?: Access;
 };
 
 export type Command = {
@@ -185,6 +213,7 @@ export async function startIncident(site: Site, name: string) {
 
   return {
     ...site,
+    access: site.access ?? swarmAccess(stage, cluster),
     nodes,
     commands,
     record,

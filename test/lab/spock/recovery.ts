@@ -146,13 +146,13 @@ function chooseSurvivor(
 }
 
 /** What `set-up.sh --quick-revival` does. These machines have no systemd for its timers. */
-async function shortenRevival(cluster: Cluster): Promise<void> {
+export async function shortenRevival(cluster: Cluster): Promise<void> {
   const { machine } = hostOf(cluster, 'host-1');
   await run(machine, ['docker', 'swarm', 'update', '--snapshot-interval', '5']);
 }
 
 /** As the owner would: hosts that have rejoined the Swarm have new node ids. */
-async function updateStackFiles(cluster: Cluster): Promise<void> {
+export async function updateStackFiles(cluster: Cluster): Promise<void> {
   const nodeIds = new Map<string, string>();
   for (const host of cluster.hosts) nodeIds.set(host.id, await readSwarmField(host, 'NodeID'));
   const text = `version: "3.8"\n${stackFileOf({ ...cluster, nodeIds })}`;

@@ -15,7 +15,7 @@ import { meetRequirements } from '../requirements.ts';
 import type { Stage } from '../stage.ts';
 import { cleanUp, clearLane, openState, resumeState, type State, sweep } from '../state.ts';
 import { createSpockCluster } from './cluster.ts';
-import { type Draw, drawAtRandom, everyShape, nameDraw, parseDraw } from './draw.ts';
+import { type Draw, everyShape, nameDraw, parseDraw } from './draw.ts';
 import { loadCluster, saveCluster, type Veteran } from './kept.ts';
 import { createDatabase } from './ordinary.ts';
 import { deliverBundle, directory, playRecovery, type Result } from './recovery.ts';
@@ -31,8 +31,7 @@ const usage = `usage: npm run lab:spock -- [OPTION...] [SHAPE[:WORD...][:HOST]..
   --regions   build three regions with a server and a client each, for the shapes return, destroyed, together,
               client-returns, regions-return and regions-destroyed
   --all       the first six shapes, under load and idle
-  --random N  then N incidents drawn at random
-  --seed S    decides the draws, and the survivors that are not named (default 1)
+  --seed S    decides the survivors that are not named (default 1)
   --keep      leave the cluster running, and stop at a recovery that does not finish. The next run continues on it
   --fresh     remove a kept cluster first`;
 
@@ -42,7 +41,6 @@ async function main(): Promise<number> {
   const { values, positionals } = parseArgs({
     options: {
       all: { type: 'boolean', default: false },
-      random: { type: 'string', default: '0' },
       seed: { type: 'string', default: '1' },
       regions: { type: 'boolean', default: false },
       keep: { type: 'boolean', default: false },
@@ -52,14 +50,8 @@ async function main(): Promise<number> {
     allowPositionals: true,
   });
   const { seed, keep } = values;
-  if (!/^\d+$/u.test(values.random)) throw new Error(`--random needs a number\n${usage}`);
   const names = [...positionals, ...(values.all ? everyShape : [])];
-  const draws = [
-    ...names.map((name, index) => parseDraw(name, `${seed} named ${index}`)),
-    ...Array.from({ length: Number(values.random) }, (_, index) =>
-      drawAtRandom(`${seed} ${index}`),
-    ),
-  ];
+  const draws = names.map((name, index) => parseDraw(name, `${seed} named ${index}`));
   if (values.help || (draws.length === 0 && !values.fresh)) {
     console.log(usage);
     return values.help ? 0 : 2;

@@ -88,7 +88,7 @@ export const shapes: Readonly<Record<ShapeName, Shape>> = {
   'regions-destroyed': { strike: destroyRegions },
 };
 
-/** `--all` and `--random` take these. */
+/** `--all` takes these. */
 export const basicShapes = ['return', 'destroyed', 'lagging', 'young', 'site', 'second'] as const;
 
 /** Only those who name them get these. */
@@ -113,7 +113,7 @@ export const regionalShapes = [
 export type ShapeName = (typeof basicShapes | typeof variations | typeof regionalShapes)[number];
 
 /** By then, Swarm has noticed the loss, and nodes that have a replica are read-only. */
-const secondsToLogIn = 45;
+export const secondsToLogIn = 45;
 
 const othersOf = ({ hosts }: Cluster, survivor: string): readonly string[] =>
   hosts.filter(({ id, mode }) => mode === 'server' && id !== survivor).map(({ id }) => id);

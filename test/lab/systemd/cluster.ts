@@ -31,13 +31,14 @@ export type ClusterOptions = {
   readonly distribution: Distribution;
   /** The machines have no IPv4 address except for loopback. */
   readonly ipv6?: boolean;
-  /** Adds host-4, a client host, to the three servers. */
-  readonly client?: boolean;
+  /** Three, unless said otherwise. The client hosts have the numbers after theirs. */
+  readonly servers?: number;
+  readonly clients?: number;
   /** One time zone for all hosts. The Control Plane needs that to add a third node. */
   readonly timeZone?: string;
 };
 
-export type SystemdCluster = Cluster & ClusterOptions & { readonly binary: string };
+export type SystemdCluster = Cluster & ClusterOptions & { binary: string };
 
 /** The API reports local times, so every host is in another zone. */
 const timeZones = ['Asia/Kolkata', 'America/Los_Angeles', 'Pacific/Auckland', 'UTC'];
@@ -51,8 +52,9 @@ export async function createSystemdCluster(
     await outside(network, ['ip', 'address', 'add', 'fd00:99::254/64', 'dev', 'lab0', 'nodad']);
   }
   const hosts: Host[] = [];
-  for (const number of options.client ? [1, 2, 3, 4] : [1, 2, 3]) {
-    const mode = number === 4 ? 'client' : 'server';
+  const { servers = 3, clients = 0 } = options;
+  for (let number = 1; number <= servers + clients; number += 1) {
+    const mode = number > servers ? 'client' : 'server';
     hosts.push(await createHost(network, number, mode, options));
   }
   const controlPlane = { name: binary, generation: '0.9', image: '' } as const;

@@ -3,6 +3,8 @@
 import { chmod, mkdir, readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { which } from 'zx';
+import { installPackages } from '../../tools/install-packages.ts';
 import type { Host } from '../cluster.ts';
 import {
   attempt,
@@ -11,9 +13,12 @@ import {
   type Machine,
   rootOf,
   run,
+  sharedFolder,
+  sharedFolderOf,
   startMachine,
   until,
 } from '../machines.ts';
+import { meetRequirements } from '../requirements.ts';
 
 export type Distribution = 'debian' | 'rhel';
 
@@ -28,13 +33,13 @@ const layouts = {
     osRelease: 'ID=debian\nVERSION_ID=12\n',
     programs: '/usr/lib/postgresql/18/bin',
     data: '/var/lib/postgresql',
-    packages: { 'pgedge-postgresql-18': '18.4', 'pgedge-postgresql-18-spock50': '5.0.10' },
+    packages: { 'pgedge-postgresql-18': '18.6', 'pgedge-postgresql-18-spock50': '5.0.15' },
   },
   rhel: {
     osRelease: 'ID=rocky\nID_LIKE="rhel centos fedora"\nVERSION_ID=9\n',
     programs: '/usr/pgsql-18/bin',
     data: '/var/lib/pgsql',
-    packages: { 'pgedge-postgresql18': '18.4', 'pgedge-spock50_18': '5.0.10' },
+    packages: { 'pgedge-postgresql18': '18.6', 'pgedge-spock50_18': '5.0.15' },
   },
 } as const;
 
@@ -48,14 +53,25 @@ StateDirectory=pgedge-control-plane
 WantedBy=multi-user.target
 `;
 
+export async function installRequirements(): Promise<void> {
+  await meetRequirements('debian');
+  const programs = ['systemd-nspawn', 'dbus-daemon', 'rpmbuild', 'sudo'];
+  if (programs.every((name) => which.sync(name, { nothrow: true }) !== null)) return;
+  await installPackages('systemd-container', 'dbus', 'rpm', 'sudo', 'tzdata');
+}
+
 /** Boots a machine and waits until systemd accepts commands. */
 export async function bootMachine(machine: Machine): Promise<void> {
+  const shared = sharedFolderOf(machine.network);
+  await mkdir(shared, { recursive: true });
+  await chmod(shared, 0o777);
   const nspawn = await startMachine(machine, [
     'bash',
     fileURLToPath(new URL('machine-init.sh', import.meta.url)),
     ...[rootOf(machine), machine.name, machine.address],
     `${cgroupOf(machine)}/boot-${machine.power.boots}`,
     `--bind-ro=${machine.network.tools}:/opt/etcd`,
+    `--bind=${shared}:${sharedFolder}`,
     ...(postgresPrefix === undefined ? [] : [`--bind-ro=${postgresPrefix}`]),
   ]);
   // Commands enter the namespaces of systemd, and a power cut kills it.
@@ -98,7 +114,8 @@ export async function installSystem(
   await linkOn(machine, '/usr/bin/docker', '/nonexistent');
   if (postgresPrefix !== undefined) {
     await linkOn(machine, layouts[distribution].programs, `${postgresPrefix}/bin`);
-    await linkOn(machine, '/usr/bin/patroni', `${postgresPrefix}/bin/patroni`);
+    for (const name of ['patroni', 'pgbackrest'])
+      await linkOn(machine, `/usr/bin/${name}`, `${postgresPrefix}/bin/${name}`);
   }
 }
 

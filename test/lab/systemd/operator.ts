@@ -1,7 +1,7 @@
 // Runs scripts on a systemd cluster, adapts the operator to it, and checks the result of every recovery.
 
 import assert from 'node:assert/strict';
-import { appendFile, writeFile } from 'node:fs/promises';
+import { appendFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { $ } from 'zx';
@@ -43,8 +43,8 @@ export const bundleOnHost = '/root/recovery';
 
 const bundleOf = (cluster: SystemdCluster) => join(cluster.network.state.directory, 'bundle');
 
-/** Compiles the bundle before the incident, and copies it to every host. */
-export async function compileBundle(cluster: SystemdCluster): Promise<void> {
+/** Compiles the bundle before the incident, and copies it to every host. Returns its directory. */
+export async function compileBundle(cluster: SystemdCluster): Promise<string> {
   const inventory = {
     cluster: 'lab',
     orchestrator: 'systemd',
@@ -62,8 +62,10 @@ export async function compileBundle(cluster: SystemdCluster): Promise<void> {
   const other = process.env.PLAN_LAB_COMPILER;
   const cli =
     other === undefined ? ['test/tools/node', 'compiler/cli.ts'] : [process.execPath, other];
+  await rm(bundleOf(cluster), { recursive: true, force: true });
   await $({ cwd, quiet: true })`${cli} compile ${file} ${options}`;
   for (const host of cluster.hosts) await copyBundle(cluster, host);
+  return bundleOf(cluster);
 }
 
 export async function copyBundle(cluster: SystemdCluster, host: Host): Promise<void> {

@@ -4,16 +4,15 @@ import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-import { $, which } from 'zx';
 import { buildTools } from '../../tools/build.ts';
-import { installPackages } from '../../tools/install-packages.ts';
 import { hostOf, writeKnown } from '../cluster.ts';
 import { dockerEngine } from '../engine/build.ts';
 import { createNetwork } from '../machines.ts';
-import { meetRequirements } from '../requirements.ts';
 import { buildStandIn } from '../stand-in/build.ts';
 import { cleanUp, clearLane, openState, type State, sweep } from '../state.ts';
 import { createSystemdCluster } from './cluster.ts';
+import { saveJournals } from './journals.ts';
+import { installRequirements } from './machines.ts';
 import { compileBundle } from './operator.ts';
 import { defaultScenario, type Scenario, scenarios } from './scenarios.ts';
 
@@ -28,13 +27,6 @@ function selectScenarios(): readonly Scenario[] {
     if (scenario !== undefined) return scenario;
     throw new Error(`unknown scenario ${name}; use ${scenarios.map((s) => s.name).join(', ')}`);
   });
-}
-
-async function installRequirements(): Promise<void> {
-  await meetRequirements('debian');
-  const programs = ['systemd-nspawn', 'dbus-daemon', 'rpmbuild', 'sudo'];
-  if (programs.every((name) => which.sync(name, { nothrow: true }) !== null)) return;
-  await installPackages('systemd-container', 'dbus', 'rpm', 'sudo', 'tzdata');
 }
 
 async function runScenario(scenario: Scenario, state: State, binary: string): Promise<void> {
@@ -60,15 +52,6 @@ async function runScenario(scenario: Scenario, state: State, binary: string): Pr
   await scenario.run({ cluster, servers, keys, transcript, note });
 }
 
-async function saveJournals(scenario: Scenario, state: State): Promise<void> {
-  const file = join(transcripts, `${scenario.name}.journal.txt`);
-  const machines = join(state.directory, 'machines');
-  const journals = `${machines}/*/root/var/log/journal/*/*.journal*`;
-  const shell = $({ quiet: true, nothrow: true });
-  await shell`{ tail -n 20 ${machines}/*.console.log; journalctl --file ${journals}; } >${file}`;
-  console.log(`The machines' journals are in ${file}`);
-}
-
 const selected = selectScenarios();
 await installRequirements();
 const binary = process.env.PLAN_LAB_CONTROL_PLANE ?? (await buildStandIn());
@@ -90,7 +73,8 @@ for (const scenario of selected) {
     await interrupted;
     failed += 1;
     console.log(`FAILED ${scenario.name}: ${error instanceof Error ? error.stack : error}`);
-    await saveJournals(scenario, state);
+    const journals = await saveJournals(join('systemd', scenario.name), state);
+    console.log(`The machines' journals are in ${journals}`);
   }
   await clearLane(state);
   await interrupted;

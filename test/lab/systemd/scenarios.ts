@@ -44,7 +44,7 @@ export const scenarios: readonly Scenario[] = [
   { name: 'start-guard', distribution: 'rhel', ipv6: true, run: returnTogetherWithGuard },
   { name: 'both-return', distribution: 'debian', run: returnOneByOne },
   { name: 'old-quorum', distribution: 'debian', run: returnTogetherWithoutGuard },
-  { name: 'one-replaced', distribution: 'rhel', client: true, run: replaceOneHost },
+  { name: 'one-replaced', distribution: 'rhel', clients: 1, run: replaceOneHost },
   { name: 'total-loss', distribution: 'debian', ipv6: true, run: restoreFromBackup },
   { name: 'power-cuts', distribution: 'debian', run: cutPowerInEveryPhase },
   {

@@ -1,0 +1,99 @@
+// The advice that only drawn incidents meet. The operator knows what has become of each host, and otherwise types what is printed.
+
+import { chmod } from 'node:fs/promises';
+import { join } from 'node:path';
+import { addOptions, formatStep, type Rule } from '../../../compiler/drill/operator/operator.ts';
+import { getClosingLine } from '../../../compiler/drill/operator/rules.ts';
+import { hostOf, waitHealthy } from '../cluster.ts';
+import { sharedFolderOf } from '../machines.ts';
+import type { Incident } from '../spock/incident.ts';
+import { type Loss, listHostsWith } from './draw.ts';
+import { lockedFolder } from './history.ts';
+
+export function listDrawnRules(incident: Incident, loss: Loss): readonly Rule[] {
+  return [
+    startHostsWithQuorum(incident, loss),
+    moveToFresherServer,
+    restoreOrDelete,
+    verifyOnOtherHosts(incident),
+    openUnreachableNode,
+    unlockRepository(incident, loss),
+  ];
+}
+
+export const listRemainingHosts = ({ cluster }: Incident, { fates }: Loss): readonly string[] =>
+  cluster.hosts.map(({ id }) => id).filter((id) => fates[id] !== 'retired');
+
+/** While quorum holds, a host that has its disk only has to be started. If no disk is lost, triage.sh has the last word. */
+function startHostsWithQuorum(incident: Incident, loss: Loss): Rule {
+  const { cluster, access, type } = incident;
+  return async ({ step, output }) => {
+    if (!/Quorum is intact(\. Start|, and no recovery)/u.test(getClosingLine(output)))
+      return undefined;
+    const off = listHostsWith(loss, 'returns').filter(
+      (id) => hostOf(cluster, id).machine.power.pid === null,
+    );
+    if (off.length === 0) return undefined;
+    await access.powerOn(off);
+    await waitHealthy(cluster, hostOf(cluster, step.host), off);
+    if (listHostsWith(loss, 'replaced', 'retired').length > 0) return [step];
+    await type(step.host, 'bash triage.sh');
+    return 'quorum returned';
+  };
+}
+
+const moveToFresherServer: Rule = ({ step, output }) => {
+  const host = /Fix: recover on (\S+) with its/u.exec(output)?.[1];
+  return host === undefined ? undefined : [{ ...step, host }];
+};
+
+const restoreOrDelete: Rule = ({ step, output }) => {
+  const options = /Otherwise add((?: --(?:restore|delete)-database \S+)+)/u.exec(output)?.[1];
+  if (options === undefined || formatStep(step).includes(options)) return undefined;
+  return [addOptions(step, ...options.trim().split(' '))];
+};
+
+/** On systemd, Postgres admits its superuser only from the hosts of the database. */
+function verifyOnOtherHosts({ attempt }: Incident): Rule {
+  return async ({ step, output }) => {
+    const commands = [...output.matchAll(/To verify \S+ run on (\S+): (.*)/gu)];
+    const skipped = /then add --skip-verification (\S+)/u.exec(output)?.[1];
+    if (commands.length === 0 || skipped === undefined) return undefined;
+    for (const [, host = '', command = ''] of commands) await attempt(host, command);
+    return [addOptions(step, '--skip-verification', skipped)];
+  };
+}
+
+const openUnreachableNode: Rule = ({ step, output }) => {
+  const nodes = /Postgres accepts no query from .*\n.*Fix: .*add --open-node (\S+)/u.exec(
+    output,
+  )?.[1];
+  return nodes === undefined || step.options.includes(nodes)
+    ? undefined
+    : [addOptions(step, '--open-node', nodes)];
+};
+
+/**
+ * The owner corrects the repository on which an update has failed, once a script quotes that cause and has no other
+ * step to offer. By then, every host must be back: one database never keeps the cluster from its redundancy.
+ */
+function unlockRepository(incident: Incident, loss: Loss): Rule {
+  const { cluster, record } = incident;
+  let isLocked = true;
+  return async ({ step, status, output }) => {
+    const isStuck = status !== 0 && !getClosingLine(output).includes('Log in to');
+    if (!isLocked || !isStuck || !output.includes(`/${lockedFolder}/`)) return undefined;
+    await waitHealthy(
+      cluster,
+      hostOf(cluster, step.host),
+      listRemainingHosts(incident, loss),
+      30,
+    ).catch(() => {
+      throw new Error(`a database that had failed keeps a host out of the cluster\n${output}`);
+    });
+    await chmod(join(sharedFolderOf(cluster.network), lockedFolder), 0o777);
+    await record('The owner makes the repository writable.');
+    isLocked = false;
+    return [step];
+  };
+}
