@@ -39,7 +39,7 @@ const wrappers =
 
 /** Commands that look like changes but are none, as `FUNCTION: COMMAND`. */
 const harmless = [
-  /^(step|poll_until|retry_once|start_job|clean_up|query_each_in_parallel|is_successful|get_output_allowing_failure): \$/u, // the function is judged where it is named
+  /^(step|poll_until|retry_once|start_job|run_isolated|clean_up|query_each_in_parallel|is_successful|get_output_allowing_failure): \$/u, // the function is judged where it is named
   /^list_effects_to_confirm: describe_effects$/u, // it is judged in the scripts that have one
   /^begin_run: select_hosts$/u, // likewise
   /^log: > \$\{LOG_FILE/u,

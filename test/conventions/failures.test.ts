@@ -76,7 +76,7 @@ test('a read in a condition has a branch for its failure, unless that takes the 
     'check_need_for_row_comparison', // it gives up on the database in both cases
     'check_start', // the start guard lets a host without etcd data boot
     'copy_with_rsync', // the copy counts as failed
-    'delete_instance_etcd_users', // it exits in both cases
+    'delete_etcd_user', // it exits in both cases
     'describe_service', // the backup is incomplete either way
     'follow_task', // it asks again, and a task without progress ends the wait with an error
     'get_latest_container', // it asks again, and then exits

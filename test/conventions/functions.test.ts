@@ -59,6 +59,7 @@ test('only query_each_in_parallel and start_job run things side by side, apart f
       "extract_snapshot",
       "repeat_backup",
       "run_child_script",
+      "run_isolated",
       "start_counting_managers",
       "start_heartbeat",
       "start_job",

@@ -71,6 +71,8 @@ export function createCluster() {
     members: hosts.map(
       ({ id }, n) => `a${n}, started, ${id}, https://${id}:2380, https://${id}:2379, false`,
     ),
+    /** What etcd answers when its users are listed. */
+    users: [] as string[],
     /** For each node, its position in the WAL of other nodes. A query on any other node fails. */
     progress: {} as Record<string, Record<string, number>>,
     /** What instances answer to verification, if not what a healthy one does. */
@@ -93,7 +95,7 @@ export function createCluster() {
     /** Tool commands that contain this text fail. */
     failingCommand: null as string | null,
     commands: [] as string[],
-    /** Every request other than GET. */
+    /** Every request other than GET, and `unregister HOST` for each host record that is deleted in etcd. */
     changes: [] as string[],
     bodies: [] as { spec: Spec }[],
   };
@@ -131,7 +133,7 @@ export async function respond(
     return output === undefined ? [500, ''] : [200, output];
   }
   if (method !== 'GET') cluster.changes.push(`${method} ${path}`);
-  if (method === 'POST') cluster.bodies.push(JSON.parse(body));
+  if (method === 'POST' && body !== '') cluster.bodies.push(JSON.parse(body));
   cluster.onRequest(`${method} ${path}`);
   const override = cluster.overrides.get(`${method} ${path}`);
   if (override !== undefined) return override;
@@ -156,8 +158,8 @@ function changeApi(cluster: Cluster, method: string, path: string, body: string)
   const { database, hosts } = cluster;
   if (method === 'DELETE' && path.startsWith('/v1/databases/')) {
     database.state = cluster.task.status === 'completed' ? 'deleted' : 'failed';
-  } else if (method === 'DELETE') {
-    cluster.hosts = hosts.filter(({ id }) => path !== `/v1/hosts/${id}`);
+  } else if (path.endsWith('/stop-instance')) {
+    for (const one of database.instances) if (path.includes(one.id)) one.state = 'stopped';
   } else if (!path.includes('/backups')) {
     if (path === '/v1/databases') {
       database.created_at = '2030-01-01T00:00:00Z';
@@ -172,6 +174,7 @@ function changeApi(cluster: Cluster, method: string, path: string, body: string)
     database.state = cluster.task.status === 'completed' ? 'available' : 'failed';
     if (database.state === 'available') {
       database.instances = database.instances.filter(({ host_id }) => !path.includes(host_id));
+      for (const one of database.instances) if (one.state === 'stopped') one.state = 'available';
     }
   }
   return hosts.some((host) => host.etcd_mode) ? { task: { task_id: 't' } } : {};
@@ -249,6 +252,11 @@ function readRanges(cluster: Cluster, requests: string): string | undefined {
   return JSON.stringify({ responses });
 }
 
+function unregisterHost(cluster: Cluster, key: string): void {
+  cluster.changes.push(`unregister ${key.split('/').at(-1)}`);
+  cluster.hosts = cluster.hosts.filter(({ id }) => !key.endsWith(`/${id}`));
+}
+
 function runEtcdctl(cluster: Cluster, command: string, key: string, input: string): string {
   const { etcd, keyRoot, database } = cluster;
   if (command.includes('member remove'))
@@ -258,6 +266,8 @@ function runEtcdctl(cluster: Cluster, command: string, key: string, input: strin
   if (keyWithValue !== undefined) etcd.set(keyWithValue, key);
   else if (command.includes(' put ')) etcd.set(key, input);
   if (command.includes(' del ')) etcd.delete(key);
+  if (command.includes(` del ${keyRoot}/hosts/`)) unregisterHost(cluster, key);
+  if (command.endsWith('user list')) return cluster.users.join('\n');
   if (command.includes(' del --prefix '))
     for (const name of etcd.keys()) if (name.startsWith(key)) etcd.delete(name);
   if (command.includes('--keys-only plan-recovery/')) {

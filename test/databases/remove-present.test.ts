@@ -8,7 +8,7 @@ import { type Cluster, type Database, readRecording, setHostState } from './clus
 import { expectExit, startHost } from './host.ts';
 
 const update = 'POST /v1/databases/db1?remove_host=host-2';
-const removal = 'DELETE /v1/hosts/host-2';
+const removal = 'unregister host-2';
 
 async function loseHost2() {
   const host = await startHost();
@@ -42,12 +42,13 @@ test('a host that --also names must be down too', async () => {
 });
 
 test.each([
-  ['GET /v1/version', []],
+  ['GET /v1/hosts', []],
   [update, [update]],
 ])('a host that comes back at %s loses nothing more', async (moment, changes) => {
   const { cluster, remove, port } = await loseHost2();
   cluster.onRequest = (request) => {
-    if (request !== moment) return;
+    if (request !== moment || !cluster.commands.join().includes('put plan-recovery/incident'))
+      return;
     cluster.onRequest = () => {};
     startControlPlane('127.0.0.2', port);
   };
@@ -64,7 +65,7 @@ test('a spec that has changed since it was read is not overwritten', async () =>
     }
   };
   expectExit(await remove('--parallel', '1'), 75, 'the spec of database db1 has changed');
-  expect(cluster.changes).toEqual([update.replace('db1', 'db2')]);
+  expect(cluster.changes).toEqual([update.replace('db1', 'db2'), removal]);
 });
 
 test('databases are updated at the same time', async () => {
@@ -80,12 +81,12 @@ test('databases are updated at the same time', async () => {
   expectExit(await remove(), 0);
 });
 
-test('a database that waits for a promotion holds up no other', async () => {
+test("a database that waits for a promotion holds up neither another nor the host's removal", async () => {
   const { cluster, remove } = await loseHost2();
   const { instances } = addDatabase(cluster, readRecording('healthy-with-replicas'));
   for (const instance of instances) instance.postgres = { role: 'replica' };
   expectExit(await remove('--parallel', '1'), 75, 'no primary on', 'Not finished: db2');
-  expect(cluster.changes).toEqual([update]);
+  expect(cluster.changes).toEqual([update, removal]);
 });
 
 test('--cancel-task cancels the stuck task, and its rerun waits for the same update', async () => {
@@ -124,22 +125,8 @@ test('the host stays until its instances have lost their etcd logins', async () 
   expectExit(await remove(), 0);
   expect(cluster.commands.join('\n').match(/user delete .*/gu)).toEqual([
     'user delete instance-db1-n2-9ptayhma',
+    'user delete host-host-2',
   ]);
-});
-
-test('Control Plane 1.0 removes no host while the host of another database is down', async () => {
-  const { cluster, remove } = await loseHost2();
-  const { database } = cluster;
-  database.spec.nodes.splice(1, 1);
-  database.instances.splice(1, 1);
-  setHostState(cluster, 'host-3', 'unreachable');
-  cluster.overrides.set('GET /v1/version', [500, {}]);
-  expectExit(await remove(), 75, 'version');
-  cluster.overrides.set('GET /v1/version', [200, { version: 'v1.0.0' }]);
-  expectExit(await remove(), 78, 'db1 is also on host-3');
-  expect(cluster.changes).toEqual([]);
-  cluster.overrides.set('GET /v1/version', [200, { version: 'v0.10.0' }]);
-  expectExit(await remove(), 0);
 });
 
 test('a saved spec holds no secret that the API has returned', async () => {
@@ -173,18 +160,18 @@ test('an upgrade has started an instance that was stopped on purpose', async () 
 });
 
 test.each([
-  ['v0.10.0', 78],
-  ['v0.11.0', 3],
-  ['v1.0.0', 3],
+  ['v0.10.0', 'Leave db1 for later'],
+  ['v0.11.0', 'dropping n2'],
+  ['v1.0.0', 'dropping n2'],
 ])(
-  'on Control Plane %s, a removal from a database named my-app exits with %i',
-  async (version, status) => {
+  'on Control Plane %s, a removal from a database named my-app plans this: %s',
+  async (version, step) => {
     const { cluster, run } = await startHost();
     cluster.overrides.set('GET /v1/version', [200, { version }]);
     cluster.database.spec.database_name = 'my-app';
     setHostState(cluster, 'host-2', 'unreachable');
     cluster.progress = { n1: { n2: 900, n3: 1 }, n3: { n2: 900, n1: 2 } };
-    expectExit(await run('remove-host-2'), status);
+    expectExit(await run('remove-host-2'), 3, step);
   },
 );
 
@@ -219,12 +206,3 @@ test.each([
     expect(result.output).not.toContain('could not check spock');
   },
 );
-
-test('Control Plane 1.0 rewrites a database that has lost nothing, so its etcd servers are recorded', async () => {
-  const { cluster, call } = await startHost();
-  cluster.overrides.set('GET /v1/version', [200, { version: 'v1.0.0' }]);
-  expectExit(await call('remove-host-2', 'record_remaining_voters host-2'), 0);
-  const { voters } = JSON.parse(cluster.etcd.get('plan-recovery/removed/db1') ?? '{}');
-  expect(voters).toContain('host-1');
-  expect(voters).not.toContain('host-2');
-});

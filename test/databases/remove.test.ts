@@ -9,7 +9,8 @@ import { shownSpec, storedSpec } from './specs.ts';
 
 const update = 'POST /v1/databases/db1?remove_host=host-2';
 const deletion = 'DELETE /v1/databases/db1?force=true';
-const removal = 'DELETE /v1/hosts/host-2';
+const left = 'Leave db1 for later';
+const removal = 'unregister host-2';
 
 async function loseHost2(orchestrator?: 'systemd') {
   const host = await startHost(orchestrator);
@@ -99,10 +100,10 @@ test.each(['/v1/databases', '/v1/databases/db1'])(
 );
 
 test('two lost hosts leave in one update', async () => {
-  const { cluster, remove } = await loseHost2();
+  const { cluster, run, remove } = await loseHost2();
   cluster.database = readRecording('two-hosts-off');
   setHostState(cluster, 'host-3', 'unreachable');
-  expectExit(await remove(), 78, 'Only if it is permanently lost, add --also host-3');
+  expectExit(await run('remove-host-2'), 3, 'Only if it is permanently lost, add --also host-3');
   expectExit(await remove('--also', 'host-3'), 0);
   expect(cluster.changes).toEqual([`${update}&remove_host=host-3`, removal]);
 });
@@ -116,18 +117,18 @@ test('--also leaves a host that is up in its databases', async () => {
 test('a new recovery host leaves in the same update, and no other does', async () => {
   const { cluster, remove, loseInstanceData, recordStep } = await loseHost2();
   loseInstanceData();
-  expectExit(await remove('--data-lost', 'db11'), 78, 'add --data-lost db1');
-  expect(cluster.changes).toEqual([]);
+  expectExit(await remove('--data-lost', 'db11'), 75, 'add --data-lost db1');
+  expect(cluster.changes).toEqual([removal]);
   recordStep('new-machine');
   expectExit(await remove(), 0, 'db1 has no data on host-1', 'dropping n1, n2');
-  expect(cluster.changes).toEqual([`${update}&remove_host=host-1`, removal]);
+  expect(cluster.changes).toEqual([removal, `${update}&remove_host=host-1`]);
 });
 
 test('a recovery host that still has one of its instances does not leave', async () => {
   const { cluster, remove, run, loseInstanceData } = await loseHost2();
   loseInstanceData();
   Object.assign(cluster.database.instances[2] ?? {}, { host_id: 'host-1' });
-  expectExit(await remove(), 78, 'mount the missing disk');
+  expectExit(await remove(), 75, 'mount the missing disk');
   expectExit(await run('re-add-host-1'), 78, 'mount the missing disk');
 });
 
@@ -170,12 +171,12 @@ test('a database without a surviving node is deleted only when it is named', asy
 
 test('a database that gains a node after the preflight checks is not deleted', async () => {
   const { cluster, remove } = await loseLastNode();
-  cluster.onRequest = (request) => {
-    if (request !== 'GET /v1/version') return;
+  cluster.onRequest = () => {
+    if (!cluster.commands.some((command) => command.includes('put plan-recovery/incident'))) return;
     cluster.etcd.set('/database_specs/db1', JSON.stringify(storedSpec));
   };
   expectExit(await remove('--delete-database', 'db1'), 75, 'the spec of database db1 has changed');
-  expect(cluster.changes).toEqual([]);
+  expect(cluster.changes).toEqual([removal]);
 });
 
 test('--delete-database spares a database that has a surviving node', async () => {
@@ -185,7 +186,7 @@ test('--delete-database spares a database that has a surviving node', async () =
 });
 
 test.each([undefined, 'systemd'] as const)(
-  'a deletion that failed is repeated, and keeps the host until then (%s)',
+  'a deletion that failed is repeated (%s)',
   async (orchestrator) => {
     const { cluster, remove, loseInstanceData } = await loseLastNode(orchestrator);
     // Once its resources are forgotten, nothing else shows that n1 has lost its data too.
@@ -196,14 +197,14 @@ test.each([undefined, 'systemd'] as const)(
     expectExit(await remove('--delete-database', 'db1'), 1, 'the deletion of db1 failed');
     cluster.task = { status: 'completed' };
     expectExit(await remove(), 0);
-    expect(cluster.changes).toEqual([deletion, deletion, removal]);
+    expect(cluster.changes).toEqual([deletion, removal, deletion]);
   },
 );
 
 test('a service from Control Plane 0.7 needs --connect-as', async () => {
   const { cluster, remove } = await loseHost2();
   cluster.database.spec = { ...shownSpec, services: [{ host_ids: ['host-1'], connect_as: '' }] };
-  expectExit(await remove(), 78, 'add --connect-as USER: admin or reader');
+  expectExit(await remove(), 75, 'add --connect-as USER: admin or reader');
   expectExit(await remove('--connect-as', 'reader'), 0);
   expect(cluster.bodies[0]?.spec.services).toMatchObject([{ connect_as: 'reader' }]);
 });
@@ -212,26 +213,27 @@ test('Control Plane 0.6 only removes a host without databases', async () => {
   const { cluster, remove } = await loseHost2();
   for (const host of cluster.hosts) delete host.etcd_mode;
   expectExit(await remove(), 78, 'requires Control Plane 0.7');
+  expect(cluster.changes).toEqual([]);
   cluster.overrides.set('GET /v1/databases', [200, {}]);
   expectExit(await remove(), 0);
   expect(cluster.changes).toEqual([removal]);
 });
 
-test('a failed update keeps the host, and the retry keeps the record of its node', async () => {
+test('the retry of a failed update keeps the record of its node', async () => {
   const { cluster, remove } = await loseHost2();
   cluster.task = readRecording<{ status: string }>('task-update-without-primary');
   expectExit(await remove(), 1, 'has no primary');
   cluster.task = { status: 'completed' };
   expectExit(await remove(), 0);
-  expect(cluster.changes).toEqual([update, update, removal]);
+  expect(cluster.changes).toEqual([update, removal, update]);
   expect(cluster.etcd.get('plan-recovery/removed/db1')).toContain('"name":"n2"');
 });
 
 test('an update that returns 404 has not succeeded', async () => {
   const { cluster, remove } = await loseHost2();
   cluster.overrides.set(update, [404, {}]);
-  expectExit(await remove(), 1, 'returned 404');
-  expect(cluster.changes).toEqual([update]);
+  expectExit(await remove(), 1, 'returned 404', 'Not finished: db1');
+  expect(cluster.changes).toEqual([update, removal]);
 });
 
 test('--cancel-task unblocks a stuck database, also under etcd_key_root', async () => {
@@ -251,7 +253,7 @@ test('waits for the replica of a lost primary to be promoted', async () => {
   cluster.database = readRecording('healthy-with-replicas');
   setHostState(cluster, 'host-3', 'unreachable');
   expectExit(await run('remove-host-3', '--apply'), 75, 'no primary on n2');
-  expect(cluster.changes).toEqual([]);
+  expect(cluster.changes).toEqual(['unregister host-3']);
 });
 
 test('survivors that differ are repaired before the removal, but not in a dry run', async () => {
@@ -276,7 +278,7 @@ test.each([
   cluster.progress.n3 = { n2: 1000 };
   cluster.plans = [plan];
   expectExit(await remove(), 75, message);
-  expect(cluster.changes).toEqual([]);
+  expect(cluster.changes).toEqual([removal]);
 });
 
 test('a decision is checked, and passed on to the repair script', async () => {
@@ -285,7 +287,7 @@ test('a decision is checked, and passed on to the repair script', async () => {
   cluster.plans = [heldPlan];
   expectExit(
     await run('remove-host-2'),
-    78,
+    3,
     '--approve 0a1b2c3d   n3 is right: change n1 (160 deletes)',
   );
   expectExit(await remove('--source-of-truth', 'db1=n2'), 64, 'db1=n1 or db1=n3');
@@ -333,7 +335,7 @@ test('drops nothing while the registry that an update or a rebuild needs is sile
     'no registry serves example.com/own:1',
     'on host-1, host-3, serve',
   );
-  expect(cluster.changes).toEqual([]);
+  expect(cluster.changes).toEqual([removal]);
   // The Control Plane may have a login.
   cluster.registryStatus = 401;
   expectExit(await remove(), 0);
@@ -358,13 +360,13 @@ test.each([undefined, 'systemd'] as const)(
     expect(cluster.commands.findLast((command) => command.includes('ALTER SYSTEM'))).toContain(
       'RESET',
     );
-    expect(cluster.changes).toEqual([]);
+    expect(cluster.changes).toEqual([removal]);
 
     // An earlier attempt's dump is outdated while the node is still there.
     write('plan-recovery/run/dumped.db1.n1', '');
     cluster.failingCommand = null;
     expectExit(await remove('--rebuild', 'db1=n1'), 0, 'Dumping db1:n1');
-    expect(cluster.changes).toEqual([update, removal]);
+    expect(cluster.changes).toEqual([removal, update]);
     expect(cluster.bodies[0]?.spec.nodes).toMatchObject([{ name: 'n3' }]);
     expect(read('plan-recovery/run/db1.n1.dump')).toContain('dump');
     expect(read('plan-recovery/run/db1.n1.dump.old')).toBe('');
@@ -394,7 +396,7 @@ test('survivors that have applied the same last commit are equal, whatever their
 test('a survivor that cannot be queried does not count as equal', async () => {
   const { cluster, remove } = await loseHost2();
   cluster.progress = {};
-  expectExit(await remove(), 78, 'could not determine how much n1, n3 received from n2');
+  expectExit(await remove(), 75, 'could not determine how much n1, n3 received from n2');
 });
 
 test('a survivor that is still starting is waited for', async () => {
@@ -496,28 +498,40 @@ test.each(['/database_specs/db1', 'plan-recovery/removed/db1', '/resource_state/
   },
 );
 
-test('an update without a response keeps the host', async () => {
+test('an update without a response has not succeeded', async () => {
   const { cluster, remove } = await loseHost2();
   cluster.overrides.set(update, [0, '']);
   expectExit(await remove(), 75, 'no response to POST');
-  expect(cluster.changes).toEqual([update]);
+  expect(cluster.changes).toEqual([update, removal]);
 });
 
-test('the etcd member stays until the host has left the host list', async () => {
+test('deletes what the Control Plane deletes for a host, and its record last', async () => {
   const { cluster, remove } = await loseHost2();
-  cluster.overrides.set(removal, [200, { task: { task_id: 't' } }]);
-  cluster.overrides.set('GET /v1/hosts/host-2/tasks/t', [200, { status: 'failed', error: 'busy' }]);
-  expectExit(await remove(), 1, 'the removal of host-2 failed: busy');
-  cluster.overrides.delete('GET /v1/hosts/host-2/tasks/t');
+  cluster.keyRoot = '/acme';
+  expectExit(await remove(), 0);
+  expect(
+    cluster.commands.join('\n').match(/member remove .*|user delete host.*|del \/.*/gu),
+  ).toEqual([
+    'member remove a1',
+    'user delete host-host-2',
+    'del /acme/principals/host:host-2:etcd-user',
+    'del /acme/principals/host:host-2:etcd-server',
+    'del /acme/host_statuses/host-2',
+    'del /acme/hosts/host-2',
+  ]);
+});
+
+test('a host that the API still lists has not been removed', async () => {
+  const { cluster, remove } = await loseHost2();
+  cluster.overrides.set('GET /v1/hosts', [200, { hosts: cluster.hosts }]);
   expectExit(await remove(), 75, 'waiting for host-2 to leave the host list');
-  expect(cluster.commands.join()).not.toContain('member remove');
 });
 
 test('a name that the Control Plane cannot put into a slot is refused, unless one node survives', async () => {
   const { cluster, run, write } = await loseHost2();
   cluster.database.spec.database_name = 'my-app';
-  expectExit(await run('remove-host-2'), 78, 'with the name my-app', '--rebuild db1=NODE');
-  expectExit(await run('remove-host-2', '--rebuild', 'db1=n3'), 3);
+  expectExit(await run('remove-host-2'), 3, 'with the name my-app', '--rebuild db1=NODE', left);
+  expectExit(await run('remove-host-2', '--rebuild', 'db1=n3'), 3, 'dropping n2, n3');
   write('plan-recovery/run/dropped.db1.n3');
-  expectExit(await run('remove-host-2', '--rebuild', 'db1=n3'), 78, 'has been rebuilt before');
+  expectExit(await run('remove-host-2', '--rebuild', 'db1=n3'), 3, 'has been rebuilt before', left);
 });

@@ -153,10 +153,11 @@ world_with_replica() {
   world_after "${reattach}"
   mv -- "$(here instances/db-1)" "${WORLD}/tmp/unmounted-disk"
   recover host-1 --yes --replace host-3
-  assert_refuses 78 'the data of app is missing on host-1'
+  assert_ended 3
+  assert_line --partial 'the data of app is missing on host-1'
   assert_fix 'add --data-lost app'
   assert_equal "$(list_placed_hosts)" 'host-1 host-2 host-3'
-  recover host-1 --yes --replace host-3 --data-lost app
+  recover host-1 --yes --data-lost app
   assert_line --partial 'Dropped: app:n1 on host-1, app:n3 on host-3'
 }
 

@@ -26,7 +26,7 @@ play_on_terminal() {
   (cd "${TEST_HOME}/.." && test/tools/node test/scripts/reword.ts "${GENERATED}"/reworded/{recover.sh,{host-[12],databases}/*.sh})
   play_on_terminal "${three}" >"${BATS_TEST_TMPDIR}/original"
   assert_output --partial 'The recovery is finished'
-  assert_file_contains "${BATS_TEST_TMPDIR}/original" '/v1/hosts/host-3'
+  assert_file_contains "${BATS_TEST_TMPDIR}/original" 'del /hosts/host-3'
 
   # The scrambled headers have no list of changes that the suite could compare these with.
   touch "${WORLD}.unrecorded"

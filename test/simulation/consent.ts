@@ -42,7 +42,7 @@ export function watchConsent(host: string) {
     for (const [call, words] of warnings) {
       if (call.test(command)) insist(words.test(confirmed.screen), command);
     }
-    const removed = /DELETE .*\/v1\/hosts\/(\S+)/u.exec(command)?.[1];
+    const removed = /etcdctl .*del \S*\/hosts\/(\S+)/u.exec(command)?.[1];
     if (removed !== undefined) insist(confirmed.typed.split(',').includes(removed), command);
   }
 

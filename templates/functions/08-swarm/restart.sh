@@ -7,17 +7,25 @@ get_running_task() {
 # Restarts the Control Plane of each client host that kept running during the etcd restore. In Control Plane 0.8 and
 # later, such a host receives no more work until it restarts.
 restart_stale_clients() {
-  local restored deployed host task created_at created
+  local restored stale host
   if ! has_recorded_step started; then return; fi
   restored=$(get_step_time started)
-  deployed=$(get_hosts_with_swarm_service "$@")
+  stale=$(list_control_planes_running_since "${restored}" "$@")
+  # Change: docker service update --force <service> (restarts each client host that kept running)
+  for host in ${stale}; do run docker_retry service update --force --detach "${SERVICE_OF["${host}"]}"; done
+}
+
+# Prints those of the given hosts whose Control Plane was started no later than a Unix time.
+list_control_planes_running_since() {
+  local time="$1"
+  local deployed host task created_at created
+  deployed=$(get_hosts_with_swarm_service "${@:2}")
   for host in ${deployed}; do
     task=$(get_running_task "${SERVICE_OF["${host}"]}")
     if [[ -z "${task}" ]] || ! is_registered "${host}"; then continue; fi
     created_at=$(docker_retry inspect "${task}" | jq -r '.[0].CreatedAt')
     created=$(date -d "${created_at}" +%s)
-    # Change: docker service update --force <service> (restarts each client host that kept running)
-    if ((created <= restored)); then run docker_retry service update --force --detach "${SERVICE_OF["${host}"]}"; fi
+    if ((created <= time)); then echo "${host}"; fi
   done
 }
 

@@ -94,6 +94,7 @@ list_stopped_instances() {
 #   hosts           what each removed host had: its instances, and its nodes and services in the spec. Also names the
 #                   surviving node with the most commits. The flag is_postponed marks a host that is partly added back.
 #                   Its remaining replicas and services are added when the new nodes are opened to clients
+#   lost_hosts      the hosts that have left the cluster before this database could drop them
 #   size            the size in bytes of the largest surviving instance at the time of the removal
 #   copied          the new nodes that these scripts have added, but have not finished setting up and verifying
 #   closed          the nodes that reject clients. A node stays listed until the update that opens it has succeeded

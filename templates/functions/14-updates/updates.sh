@@ -3,7 +3,21 @@
 update_database() {
   local database="$1" kind="$2" query="$3" watcher="${4:-}"
   send_database_update "${database}" "${kind}" "${query}" "${watcher}"
-  require_completed_task "the update of ${database}"
+  require_completed_update "${database}" "${query}"
+}
+
+# Exits unless the database update from the last wait_for_task has succeeded. If the update before it has failed in the
+# same way, even before this incident, then another attempt will fail too, so the operator is told what to change.
+require_completed_update() {
+  local database="$1" query="$2"
+  local cause
+  if is_true '.status == "completed"' "${SCRATCH}/task.json"; then return 0; fi
+  cause=$(get_database_tasks "${database}" | jq_find_repeated_failure -nr "${SCRATCH}/task.json" -) \
+    || die_database_unreadable "${database}"
+  if [[ -z "${cause}" ]]; then require_completed_task "the update of ${database}"; fi
+  add_to_summary "Stuck: ${database}"
+  die 1 "the update of ${database} has failed twice in the same way: ${cause}" \
+    "repair what that error names. If that is a setting or a backup repository, send the corrected spec with POST ${RECOVERY_API}/v1/databases/${database}${query:+?${query}}. Then run bash recover.sh. No other database waits for this one"
 }
 
 # Sends a database update to the API, and waits for its task. The request is in the file KIND.json. KIND is `removal` of
@@ -32,6 +46,8 @@ send_database_update() {
   wait_for_task "the update of ${database}" "/v1/databases/${database}/tasks/${task}" "${database}" "${watcher}"
   clear_instance_credential_cache "${database}"
   flush_instance_files_after_task "${database}"
+  # Rarely: an instance was stopped on purpose
+  stop_instances_again "${database}"
   # shellcheck disable=SC2016  # jq variables
   edit_removal_state "${database}" --slurpfile task "${SCRATCH}/task.json" '.update.status = $task[0].status'
 }
@@ -64,15 +80,16 @@ require_unchanged_spec() {
 
 # Records a database update in etcd before it is sent, so that a later run can find its task even if the API's response
 # is lost. The record has the highest task id so far. Task ids sort by time, so the first update task above that id
-# belongs to this update.
+# belongs to this update. The record also lists the instances that have to be stopped again afterwards.
 record_pending_update() {
   local database="$1" kind="$2"
-  local latest cancelling=false
+  local latest stopped cancelling=false
   latest=$(get_database_tasks "${database}" | jq -r 'map(.task_id) | max // ""') || die_database_unreadable "${database}"
+  stopped=$(list_instances_to_keep_stopped "${database}")
   if is_cancelling "${database}"; then cancelling=true; fi
   # shellcheck disable=SC2016  # jq variables
   edit_removal_state "${database}" --arg kind "${kind}" --arg after "${latest}" --argjson cancelling "${cancelling}" \
-    '.update = {$kind, $after, released: $cancelling}'
+    --arg stopped "${stopped}" '.update = {$kind, $after, released: $cancelling, stopped: ($stopped / "\n")}'
 }
 
 # Prints etcd's record of the last database update that these scripts sent, or nothing if the API has no task for it.

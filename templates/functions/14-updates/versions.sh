@@ -8,7 +8,6 @@ get_version_feature_flag() {
   local version release first
   local -A since=(
     ['accepts-any-database-name']=0.11 # the Control Plane lets Spock name the slots
-    ['updates-databases-on-host-removal']=1.0
   )
   version=$(api_query /v1/version -r '.version // "unknown"') \
     || die 75 "could not read the Control Plane's version from ${RECOVERY_API}" 'run this script again'

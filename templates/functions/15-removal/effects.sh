@@ -33,6 +33,7 @@ announce_dropped_nodes() {
   for database in "${REMOVALS[@]}"; do
     effects=$(assess_host_removal "${database}" '.effects[]')
     announce_planned_effects "${effects}"
+    announce_update_side_effects "${database}"
     announce_task_cancellation "${database}"
     nodes=$(assess_host_removal "${database}" '.dropped[]')
     if [[ -n "${nodes}" ]]; then mapfile -t -O "${#dropped[@]}" dropped <<<"${nodes}"; fi

@@ -11,6 +11,7 @@ require_all_instances_lost() {
   local database="$1" lost="$2"
   local directory="${SHARED_SCRATCH}/databases/${database}"
   local intact
+  if [[ -z "${lost}" ]]; then return 0; fi
   intact=$(jq -r --arg host "${HOST}" --arg lost "${lost}" \
     '[.instances[]? | select(.host_id == $host).id] - $lost / "\n" | join(", ")' "${directory}/database.json")
   if [[ -n "${intact}" ]]; then
@@ -19,15 +20,12 @@ require_all_instances_lost() {
   fi
 }
 
-# Exits unless the missing data of these databases is known to be lost for good. The operator confirms that with
-# --data-lost. A new machine needs no confirmation during its recovery. Afterwards it does, because it has data to lose.
+# Exits unless the missing data of a database is known to be lost for good. The operator confirms that with --data-lost.
+# A new machine needs no confirmation during its recovery. Afterwards it does, because it has data to lose.
 require_data_lost_for_good() {
-  local database unconfirmed=''
+  local database="$1"
   if has_recorded_step new-machine && ! is_recovery_in_state finished; then return 0; fi
-  for database in "$@"; do
-    if ! is_listed "${database}" "${OPTIONS['--data-lost']:-}"; then unconfirmed+="${unconfirmed:+,}${database}"; fi
-  done
-  if [[ -z "${unconfirmed}" ]]; then return 0; fi
-  die 78 "the data of ${unconfirmed//,/, } is missing on ${HOST}, and its disk may only be unmounted" \
-    "mount the disk, and run this script again. Only if the data is lost for good, add --data-lost ${unconfirmed}"
+  if is_listed "${database}" "${OPTIONS['--data-lost']:-}"; then return 0; fi
+  die 78 "the data of ${database} is missing on ${HOST}, and its disk may only be unmounted" \
+    "mount the disk, and run this script again. Only if the data is lost for good, add --data-lost ${database}"
 }

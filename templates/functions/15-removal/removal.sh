@@ -75,19 +75,6 @@ probe_lost_host() {
   echo "${listening:-closed}"
 }
 
-# Exits with "already done" if the host's removal is complete. Three things must be gone: the host's record in the
-# Control Plane, its etcd member, and the operator's saved decision to replace or retire it.
-exit_if_host_removed() {
-  local host="$1"
-  local state members record
-  state=$(probe_host_record "${host}")
-  members=$(get_etcd_members_of_host "${host}")
-  if [[ "${state}" != 'absent' || -n "${members}" ]]; then return 0; fi
-  record=$(get_recovery_status_from_etcd)
-  load_lost_host_decisions "${record}"
-  if [[ -z "${LOST_HOST_ACTION_OF["${host}"]:-}" ]]; then exit_already_done; fi
-}
-
 # Takes a comma-separated list of hosts that the operator has declared lost, and prints those that are really down. A
 # host that the API lists as up is never treated as lost.
 select_lost_hosts() {
@@ -97,44 +84,77 @@ select_lost_hosts() {
     <<<"${HOST_RECORDS}" | sort -V | paste -sd ,
 }
 
-# Exits unless each database can drop its lost instances, its surviving nodes can be checked for missed commits, and
-# --delete-database or --restore-database names every database that has no node left.
-# Validates the updates of all databases before the first one is sent. Sets REMOVALS to the affected databases that keep
-# a node, and DELETIONS to those with no node left.
+# Exits unless --delete-database or --restore-database names every database that has no node left.
+# Plans and checks the removal of the lost hosts from each database, before the first update is sent. Sets REMOVALS to
+# the affected databases that keep a node, and DELETIONS to those with no node left. A database that fails its checks is
+# in neither list, but in FAILED_JOBS.
 plan_lost_host_removals() {
   local lost_hosts="$1"
-  local database directory hosts lost
-  local -a promoting=() without_data=()
-  REMOVALS=() DELETIONS=()
+  local database hosts missing
+  local -a unconfirmed=()
   for database in "${DATABASES[@]}"; do
-    directory="${SHARED_SCRATCH}/databases/${database}"
-    hosts=$(jq -r --arg lost "${lost_hosts}" '
-      [(.spec | .nodes, .services | .[]?.host_ids[]), (.instances, .service_instances | .[]?.host_id)]
-      | map(select(IN($lost / "," | .[]))) | unique[]' "${directory}/database.json" | sort -V | paste -sd ,)
-    if [[ -z "${hosts}" ]] && has_node_on_other_hosts "${database}" "${HOST}"; then continue; fi
+    hosts=$(list_lost_hosts_of_database "${database}" "${lost_hosts}")
+    if [[ -z "${hosts}" ]]; then continue; fi
     # Remove the host that runs this script from the database too, if it is a new machine. etcd still lists the old
     # machine's instances, but their data is gone, so they would make the update fail.
-    lost=$(list_instances_without_data "${database}") || die_database_unreadable "${database}"
-    if [[ -n "${lost}" ]]; then
-      require_all_instances_lost "${database}" "${lost}"
-      hosts+="${hosts:+,}${HOST}"
-    fi
-    if is_database_being_deleted "${database}" || ! has_node_on_other_hosts "${database}" "${hosts}"; then
-      DELETIONS+=("${database}")
-    elif [[ -n "${hosts}" ]]; then
-      if [[ -n "${lost}" ]]; then without_data+=("${database}"); fi
-      plan_host_removal "${database}" "${hosts}" 'add --also'
-      if is_awaiting_promotion "${database}"; then promoting+=("${database}"); else REMOVALS+=("${database}"); fi
+    missing=$(list_instances_without_data "${database}") || die_database_unreadable "${database}"
+    hosts+="${missing:+,${HOST}}"
+    if ! has_no_node_left "${database}" "${hosts}"; then
+      require_support_for_host_removal "${database}"
+      run_isolated require_removable_hosts "${database}" "${hosts}" "${missing}"
+      if ! has_job_failed "${database}"; then REMOVALS+=("${database}"); fi
+    elif is_deletion_confirmed "${database}" || is_database_being_deleted "${database}"; then
+      plan_database_deletion "${database}" "${missing}"
+    else
+      require_all_instances_lost "${database}" "${missing}"
+      unconfirmed+=("${database}")
     fi
   done
-  require_data_lost_for_good "${without_data[@]}"
-  for database in "${without_data[@]}"; do
+  # The last copy of a database is the one reason to stop the whole removal. It may show that the wrong host was named.
+  require_consent_to_delete "${unconfirmed[@]}"
+}
+
+# Exits unless a database can drop its lost instances, and its surviving nodes can be checked for missed commits.
+# The argument `missing` lists the database's instances whose data is missing on this host.
+require_removable_hosts() {
+  local database="$1" hosts="$2" missing="$3"
+  require_all_instances_lost "${database}" "${missing}"
+  plan_host_removal "${database}" "${hosts}" 'add --also'
+  if [[ -n "${missing}" ]]; then
+    require_data_lost_for_good "${database}"
     warn "database ${database} has no data on ${HOST}, so ${HOST} is removed from that database too"
-  done
-  require_consent_to_delete "${DELETIONS[@]}"
-  for database in "${REMOVALS[@]}"; do wait_for_primaries "${database}"; done
-  require_comparable_survivors "${REMOVALS[@]}"
-  REMOVALS+=("${promoting[@]}") # Databases that still lack a primary are waited for and compared later.
+  fi
+  if is_awaiting_promotion "${database}"; then return 0; fi # its job waits for the primary, and then compares the nodes
+  wait_for_primaries "${database}"
+  require_comparable_survivors "${database}"
+}
+
+has_no_node_left() {
+  local database="$1" lost_hosts="$2"
+  is_database_being_deleted "${database}" || ! has_node_on_other_hosts "${database}" "${lost_hosts}"
+}
+
+# Adds a database that has no node left to DELETIONS, if it passes the checks for a deletion.
+plan_database_deletion() {
+  local database="$1" missing="$2"
+  run_isolated require_deletable_database "${database}" "${missing}"
+  if ! has_job_failed "${database}"; then DELETIONS+=("${database}"); fi
+}
+
+require_deletable_database() {
+  local database="$1" missing="$2"
+  require_all_instances_lost "${database}" "${missing}"
+  require_lost_instances_not_recreated "${database}"
+  require_consent_to_delete "${database}"
+}
+
+# Exits if the Control Plane is version 0.6, which cannot take a lost host out of a database.
+require_support_for_host_removal() {
+  local database="$1"
+  if ! is_true 'any(has("etcd_mode"))' <<<"${HOST_RECORDS}"; then
+    die 78 "removing a host from database ${database} requires Control Plane 0.7 or later" \
+      'upgrade the Control Plane first'
+  fi
 }
 
 # Plans and validates the removal of hosts from one database. Writes the plan to removal-plan.json (see
@@ -144,11 +164,8 @@ plan_host_removal() {
   local database="$1" hosts="$2" fix_for_lost_host="$3"
   local directory="${SHARED_SCRATCH}/databases/${database}"
   local rebuilt
-  if ! is_true 'any(has("etcd_mode"))' <<<"${HOST_RECORDS}"; then
-    die 78 "removing a host from database ${database} requires Control Plane 0.7 or later" \
-      'upgrade the Control Plane first'
-  fi
   info "Checking what the removal does to database ${database}"
+  require_lost_instances_not_recreated "${database}"
   rebuilt=$(get_node_to_rebuild "${database}")
   jq_observe_removal -c --arg id "${database}" --arg api "${RECOVERY_API}" --arg hosts "${hosts}" \
     --arg rebuilt "${rebuilt}" --arg cancelling "${OPTIONS['--cancel-task']:-}" \
@@ -184,15 +201,16 @@ get_removed_hosts() {
 require_nodes_can_be_rebuilt() {
   local database="$1" hosts="$2"
   local directory="${SHARED_SCRATCH}/databases/${database}"
-  local nodes rebuilt host replaced=''
+  local nodes rebuilt retired host replaced=''
   nodes=$(read_removal_plan "${database}" '.dropped[]')
   rebuilt=$(read_removal_plan "${database}" .rebuilt)
+  retired=$(read_etcd get --prefix --keys-only plan-recovery/retired/ | sed 's|.*/||')
   for host in ${hosts//,/ }; do
-    if ! is_listed "${host}" "${OPTIONS[--retire]:-}"; then replaced+="${replaced:+,}${host}"; fi
+    if ! is_listed "${host}" "${OPTIONS[--retire]:-},${retired}"; then replaced+="${replaced:+,}${host}"; fi
   done
   if [[ -z "${nodes}" || -z "${replaced}${rebuilt}" ]]; then return 0; fi
   require_copyable_database "${database}" "${directory}/removal.json" \
-    "Nothing has been removed.${replaced:+ If no machine will replace the lost host, add --retire ${replaced}}"
+    "No node of ${database} has been dropped.${replaced:+ If no machine will replace the lost host, add --retire ${replaced}}"
 }
 
 # Succeeds if a replica must be promoted before the lost hosts can leave a database. That is the case while a surviving
@@ -223,23 +241,6 @@ wait_for_primaries() {
     die_timed_out "timed out after $((DEADLINE_API * WAIT_FACTOR)) s waiting for the remaining nodes of ${database}: ${LAST_STATE}" \
       "if a primary still runs on ${hosts}, power its host off, so that its replica takes over. Then run this script again"
   fi
-}
-
-# Exits unless every database that the host's removal would update can be updated.
-# Since Control Plane 1.0, removing a host updates every database that is available, degraded or failed. The removal
-# would therefore hang if any of those databases had a host that is down.
-require_host_removal_can_finish() {
-  local lost_hosts="$1"
-  local updates_databases database directory
-  updates_databases=$(get_version_feature_flag updates-databases-on-host-removal) || return
-  if [[ "${updates_databases}" == 'false' ]]; then return 0; fi
-  load_databases || return
-  for database in "${DATABASES[@]}"; do
-    directory="${SHARED_SCRATCH}/databases/${database}"
-    if is_true '.state | IN("available", "degraded", "failed")' "${directory}/database.json"; then
-      require_valid_update "${database}" "${directory}/request.json" "${lost_hosts}" 'add --also' || return
-    fi
-  done
 }
 
 # Records which nodes and services each departing host has in a database, so that they can be added again later.
@@ -317,7 +318,7 @@ remove_hosts_from_database() {
 # Sends the database update that drops the instances on the lost hosts, after a last check that those hosts are off.
 send_host_removal_update() {
   local database="$1" lost_hosts="$2"
-  local hosts nodes rebuilt dropped
+  local hosts nodes rebuilt dropped unrecorded
   hosts=$(get_removed_hosts "${database}")
   nodes=$(read_removal_plan "${database}" '.dropped | join(",")')
   rebuilt=$(read_removal_plan "${database}" .rebuilt)
@@ -325,7 +326,10 @@ send_host_removal_update() {
   dropped=$(assess_host_removal "${database}" '.dropped[]')
   require_hosts_still_down "${lost_hosts}"
   require_old_machines_off "${lost_hosts}"
-  delete_old_data_set_aside_keys "${hosts}"
+  unrecorded=$(omit_recorded_lost_hosts "${database}" "${hosts}")
+  delete_old_data_set_aside_keys "${unrecorded}"
+  # When: a node is dropped
+  forget_subscriptions_of_lost_nodes "${database}" "${hosts}"
   add_to_summary "Dropping: ${dropped//$'\n'/$'\n'Dropping: }"
   record_event dropping database="${database}" nodes="${nodes}"
   # Irreversible: POST ${RECOVERY_API}/v1/databases/${database}?remove_host=... (drops the nodes on the lost hosts)
@@ -333,11 +337,30 @@ send_host_removal_update() {
   add_to_summary "Dropped: ${dropped//$'\n'/$'\n'Dropped: }"
   record_event dropped database="${database}" nodes="${nodes}"
   if [[ -n "${rebuilt}" ]]; then run touch -- "${RUN_DIR}/dropped.${database}.${rebuilt}"; fi
-  edit_removal_state "${database}" 'del(.update)'
+  edit_removal_state "${database}" 'del(.update, .lost_hosts)'
   # Rarely: Spock spells the database's name differently
   fix_misnamed_replication_slots "${database}" "${nodes}"
   # When: a dropped node had replicas
   remove_holds_of_dropped_nodes "${database}" "${nodes}"
+}
+
+# Keeps a database update from waiting for the replication slots of the nodes that it drops. Before it deletes anything,
+# the Control Plane waits until each replica has a copy of the slot of every subscription in its records. For a lost
+# subscriber that copy may never come: a promotion has renamed the slot, or the slot is too far behind a young replica.
+# The subscriptions themselves were on the lost disks, so only their records are left to delete.
+forget_subscriptions_of_lost_nodes() {
+  local database="$1" hosts="$2"
+  local state edited
+  state=$(probe_database_state "${database}") || die_database_unreadable "${database}"
+  if [[ "${state}" == 'modifying' ]] && ! is_cancelling "${database}"; then return 0; fi # its task owns those records
+  # Rarely: the last update was cancelled
+  record_cancelled_task_resources "${database}" # the edit below would make the task's history look stale
+  edited=$(get_control_plane_etcd_value "/resource_state/${database}" \
+    | jq_forget_subscriptions -c --arg hosts "${hosts}") || die_database_unreadable "${database}"
+  if [[ -z "${edited}" ]]; then return 0; fi
+  require_unchanged_spec "${database}"
+  # Change: etcdctl put <key root>/resource_state/${database} (bypasses the API, to forget the lost nodes' subscriptions)
+  run etcdctl_timed put "${KEY_ROOT}/resource_state/${database}" <<<"${edited}"
 }
 
 # Deletes the etcd users of the instances that were dropped with the lost hosts.
@@ -345,6 +368,7 @@ delete_removed_etcd_users() {
   local lost_hosts="$1"
   local database directory instances
   for database in "${DATABASES[@]}"; do
+    if has_job_failed "${database}"; then continue; fi
     directory="${SHARED_SCRATCH}/databases/${database}"
     instances=$(jq -r --arg lost "${lost_hosts}" '.hosts[$lost / "," | .[]].instances[]?' "${directory}/record.json")
     delete_instance_etcd_users "${instances}"
@@ -355,14 +379,19 @@ delete_removed_etcd_users() {
 # user, its Patroni could start the dropped instance as a writable primary.
 delete_instance_etcd_users() {
   local instances="$1"
-  local instance users
-  for instance in ${instances}; do
-    # Irreversible: etcdctl user delete instance-<instance>
-    if run etcdctl_timed user delete "instance-${instance}"; then continue; fi
-    if ! users=$(etcdctl_timed user list) || is_listed "instance-${instance}" "${users}"; then
-      die 75 "could not delete the etcd user instance-${instance}" 'run this script again'
-    fi
-  done
+  local instance
+  # Irreversible: etcdctl user delete instance-<instance>
+  for instance in ${instances}; do delete_etcd_user "instance-${instance}"; done
+}
+
+# Deletes an etcd user, if it exists. etcdctl also fails for a missing user, so a failure is checked against the list.
+delete_etcd_user() {
+  local user="$1"
+  local users
+  if run etcdctl_timed user delete "${user}"; then return 0; fi
+  if ! users=$(etcdctl_timed user list) || is_listed "${user}" "${users}"; then
+    die 75 "could not delete the etcd user ${user}" 'run this script again'
+  fi
 }
 
 # Deletes the field `update` from each etcd key plan-recovery/removed/DATABASE, if it describes a completed removal. An
@@ -372,83 +401,9 @@ clear_finished_removal_updates() {
   for database in "${DATABASES[@]}"; do
     update=$(get_last_database_update "${database}") || die_database_unreadable "${database}"
     if is_true '.kind == "removal" and .outcome == "completed"' <<<"${update:-null}"; then
+      # Rarely: an instance was stopped on purpose
+      stop_instances_again "${database}"
       edit_removal_state "${database}" 'del(.update)'
     fi
   done
-}
-
-# Removes a host from the Control Plane. Then removes its etcd member if one is left, for example by a failed join.
-remove_host_from_cluster() {
-  local host="$1"
-  local state task=''
-  clear_finished_removal_updates
-  state=$(probe_host_record "${host}")
-  if [[ "${state}" != 'absent' ]]; then
-    # If these checks fail, exit with 75 (try again). Their usual status 78 (refused, nothing changed) would be wrong,
-    # because earlier steps have already made changes.
-    (require_hosts_still_down "${host}" && require_host_removal_can_finish "${host}") || exit_with_retry_status "$?"
-    # When: the Control Plane is 1.0 or later
-    record_remaining_voters "${host}"
-    record_replacement_needs_timers "${host}"
-    # Change: etcdctl del plan-recovery/retired/${host}
-    run etcdctl_timed del "plan-recovery/retired/${host}"
-    # Irreversible: DELETE ${RECOVERY_API}/v1/hosts/${host}
-    task=$(start_api_task DELETE "/v1/hosts/${host}")
-  fi
-  if [[ -n "${task}" ]]; then # Control Plane 0.6 removes a host without a task.
-    wait_for_task "the removal of ${host}" "/v1/hosts/${host}/tasks/${task}"
-    require_completed_task "the removal of ${host}"
-  fi
-  wait_for "${DEADLINE_TASK}" "${host} to leave the host list" "GET /v1/hosts/${host}/tasks says why" \
-    absent probe_host_record "${host}"
-  remove_etcd_member "${host}"
-}
-
-# Exits with 75 (try again) in place of a failed check's own exit status. If the check has crashed instead of calling
-# `die`, reports an unexpected error.
-exit_with_retry_status() {
-  local status="$1"
-  is_die_exit_status "${status}" || fail_with "${status}" || abort
-  exit 75
-}
-
-# Records, for each database, which etcd members its patroni.yaml will list after the host's removal. Control Plane 1.0
-# rewrites that file with only the remaining members, and does not add a server that joins later. A later script reads
-# the record to find the databases that need an update to add that server.
-record_remaining_voters() {
-  local host="$1"
-  local updates_databases voters database
-  updates_databases=$(get_version_feature_flag updates-databases-on-host-removal)
-  if [[ "${updates_databases}" == 'false' ]]; then return 0; fi
-  voters=$(get_voters)
-  load_databases
-  for database in "${DATABASES[@]}"; do
-    # shellcheck disable=SC2016  # jq variables
-    edit_removal_state "${database}" --arg voters "${voters}" --arg host "${host}" '.voters = $voters / "\n" - [$host]'
-  done
-}
-
-remove_etcd_member() {
-  local host="$1"
-  local member_ids member_id
-  member_ids=$(get_etcd_members_of_host "${host}" | awk '{ print $1 }')
-  for member_id in ${member_ids}; do
-    # Irreversible: etcdctl member remove <the member of ${host}>
-    run etcdctl_timed member remove "${member_id}"
-  done
-}
-
-# Succeeds if --retire names the host, but etcd does not yet record that the host will never be replaced.
-is_retirement_pending() {
-  local host="$1"
-  local retired
-  is_listed "${host}" "${OPTIONS[--retire]:-}" || return 1
-  retired=$(read_etcd get --print-value-only "plan-recovery/retired/${host}") || abort
-  [[ -z "${retired}" ]]
-}
-
-record_host_retirement() {
-  local host="$1"
-  # Change: etcdctl put plan-recovery/retired/${host}
-  run etcdctl_timed put "plan-recovery/retired/${host}" <<<yes
 }

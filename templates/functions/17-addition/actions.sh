@@ -31,6 +31,11 @@ apply_action() {
       # Rarely: the recovery host is a new machine, or a node is rebuilt
       remove_hosts_from_database "${database}"
       ;;
+    settle)
+      # Rarely: the operator has taken a lost host out of a database
+      stop_instances_again "${database}"
+      save_addition_progress "${database}" record
+      ;;
     withdraw)
       # Rarely: an earlier attempt has failed
       undo_failed_host_addition "${database}"
@@ -235,7 +240,7 @@ open_nodes_to_clients() {
   # When: the Control Plane does not restart an opened node
   restart_nodes_and_retry_update "${database}"
   advise_restart_of_new_instances "${database}"
-  require_completed_task "the update of ${database}"
+  require_completed_update "${database}" ''
   update_spock_local_dsns "${database}"
   warn_of_lost_service_tokens "${database}"
   clear_closed_node_records "${database}"

@@ -60,9 +60,13 @@ def describe_preparations($copies):
       "Uses force_update, which changes Patroni's etcd passwords. If it stalls, the primaries step down"
     else "Flags Patroni's configuration as outdated in etcd, bypassing the API. Falls back on force_update" end];
 
-# Plans the update that removes instances from the database, so that they can be rebuilt.
-def removal: {action: "remove", is_irreversible: true, text: .removal.title, request: .removal.request,
-  details: [.removal.actions[] | .details[]? // .text], record: (.record | del(.update))};
+# Plans the update that removes instances from the database, so that they can be rebuilt. If the operator has
+# taken the lost hosts out with an update of their own, only the record of those hosts is left to delete.
+def removal:
+  if .removal then {action: "remove", is_irreversible: true, text: .removal.title, request: .removal.request,
+    details: [.removal.actions[] | .details[]? // .text]}
+  else {action: "settle", text: "Record that database \(.id) has no lost instance on \(.record.lost_hosts | names) any more"}
+  end + {record: (.record | del(.update, .lost_hosts))};
 
 # Plans the update that deletes the instances of a failed attempt to add hosts back.
 def withdrawal:

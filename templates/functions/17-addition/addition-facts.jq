@@ -54,8 +54,12 @@ def needs_forced_update: has_moved_instances or .state == "modifying";
 # Whether Patroni's configuration lacks an etcd member, or has a host's old address.
 def has_outdated_etcd_members:
   .is_patroni_outdated or (.record.voters and .voters - .record.voters != []) or new_address_changes != [];
+# Whether the database has failed for reasons of its own, and the operator has not asked to update it. Another
+# update would apply the same faulty spec again, which a newer list of etcd members does not justify.
+def is_failed_bystander:
+  .state == "failed" and (.record.update or .is_patroni_outdated or has_moved_instances | not);
 # Whether the database needs an update, either to get hosts back or to learn the current etcd members.
-def needs_addition: hosts_to_add != [] or has_outdated_etcd_members;
+def needs_addition: hosts_to_add != [] or (has_outdated_etcd_members and (is_failed_bystander | not));
 
 # Whether a node is still closed to clients, or a host is still waiting for its replicas or services.
 def needs_opening: closed_nodes + postponed_hosts != [];

@@ -17,18 +17,19 @@ def transition($stage; condition; action):
     else . end;
 
 # Plan no action at all in two cases:
-# - A node would be dropped, but could not be added again in the same run.
+# - A node would be dropped, but could not be added again in the same run, unless its host has left the cluster.
 # - A failed attempt has left instances to delete, but the retry cannot start until more hosts have joined.
 (if .removal then after(removal) else . end) as $remaining
 | ($remaining | awaited_hosts) as $awaited_hosts
-| (.removal != null and ($remaining | hosts_to_add == [])) as $cannot_add_again
+| (.removal != null and (.removal.rebuilt != "" or .record.lost_hosts == null)
+  and ($remaining | hosts_to_add == [])) as $cannot_add_again
 | .actions = [] | .transition = 0
 | if .last_transition == 0 and ($cannot_add_again or ($awaited_hosts != [] and half_added_hosts != [])) then .
   elif .is_restoring then
     transition("restored"; needs_opening; opening)
   else .
     #            stage       condition                                                  action
-    | transition("lost";     .removal;                                                  removal)
+    | transition("lost";     .removal or .record.lost_hosts;                            removal)
     | transition("failed";   needs_addition and half_added_hosts != [];                 withdrawal)
     | transition("absent";   needs_addition and must_back_up_before(addition.request);  backup)
     | transition("absent";   needs_addition;                                            addition)

@@ -1,55 +1,58 @@
 # Plans how each database gets its replaced hosts back, and checks those plans before anything changes.
 
-# Exits unless this host's lost instances can be removed, and an option names any database that would be deleted.
-# After this host gets a new disk, the Control Plane still lists the instances of the old disk. It rebuilds them only
-# after they have been removed from their databases. This function plans those removals. It sets REMOVALS to the
-# databases to update, and DELETIONS to the databases that have no node on any other host.
+# Plans the removal of the instances that have lost their data, but that their databases still list. The Control Plane
+# rebuilds such instances only after they have been removed. They were either on this host's old disk, or on a lost host
+# that has left the cluster before their database could drop it.
+# Sets REMOVALS to the databases to update, and DELETIONS to the databases that have no node left. A database that fails
+# its checks is in neither list, but in FAILED_JOBS.
 plan_lost_instance_removals() {
-  local database directory lost rebuilt
-  local -a without_data=()
-  REMOVALS=() DELETIONS=()
+  local database hosts missing rebuilt
   for database in "${DATABASES[@]}"; do
-    directory="${SHARED_SCRATCH}/databases/${database}"
-    lost=$(list_instances_without_data "${database}") || die_database_unreadable "${database}"
-    if [[ -n "${lost}" ]]; then require_all_instances_lost "${database}" "${lost}"; fi
-    # shellcheck disable=SC2016  # a jq variable
-    if is_database_being_deleted "${database}" \
-      || { [[ -n "${lost}" ]] && ! has_node_on_other_hosts "${database}" "${HOST}"; } \
+    hosts=$(list_lost_hosts_of_database "${database}" '')
+    missing=$(list_instances_without_data "${database}") || die_database_unreadable "${database}"
+    rebuilt=$(get_node_to_rebuild "${database}")
+    if [[ -n "${missing}" ]]; then hosts+="${hosts:+,}${HOST}"; fi
+    if has_no_node_left "${database}" "${hosts}" \
       || { is_deletion_confirmed "${database}" && is_deleted_since_backup "${database}"; }; then
-      DELETIONS+=("${database}")
-    elif [[ -z "${lost}" ]]; then
-      rebuilt=$(get_node_to_rebuild "${database}")
-      if [[ -z "${rebuilt}" ]]; then continue; fi
-      plan_host_removal "${database}" '' 'run recover.sh --replace'
-      REMOVALS+=("${database}")
-    elif is_true --arg host "${HOST}" 'all(.instances[]; .host_id == $host or .state == "stopped")' \
-      "${directory}/database.json"; then
-      warn "skipping database ${database}: no other host has a running instance to copy from"
-    else
-      plan_host_removal "${database}" "${HOST}" 'run recover.sh --replace'
-      without_data+=("${database}")
-      REMOVALS+=("${database}")
+      plan_database_deletion "${database}" "${missing}"
+    elif [[ -n "${hosts}${rebuilt}" ]]; then
+      require_support_for_host_removal "${database}"
+      run_isolated require_rebuildable_instances "${database}" "${hosts}" "${missing}"
+      if ! has_job_failed "${database}"; then REMOVALS+=("${database}"); fi
     fi
   done
-  require_data_lost_for_good "${without_data[@]}"
-  for database in "${without_data[@]}"; do wait_for_primaries "${database}"; done
-  require_consent_to_delete "${DELETIONS[@]}"
-  if ((${#DELETIONS[@]} > 0)); then return 0; fi
-  require_comparable_survivors "${REMOVALS[@]}"
-  for database in "${REMOVALS[@]}"; do save_placement_of_removed_hosts "${database}"; done
+}
+
+# Exits unless a database can drop its instances on the given hosts, and has a running instance to copy them from.
+# The argument `missing` lists the database's instances whose data is missing on this host.
+require_rebuildable_instances() {
+  local database="$1" hosts="$2" missing="$3"
+  require_all_instances_lost "${database}" "${missing}"
+  # shellcheck disable=SC2016  # a jq variable
+  if [[ -n "${hosts}" ]] && is_true --arg hosts "${hosts}" 'all(.instances[]?; IN(.host_id; $hosts / "," | .[]) or .state == "stopped")' \
+    "${SHARED_SCRATCH}/databases/${database}/database.json"; then
+    die 78 "database ${database} has no running instance to copy from" 'start one of its instances, then run this script again'
+  fi
+  plan_host_removal "${database}" "${hosts}" 'run recover.sh --replace'
+  if [[ -n "${missing}" ]]; then require_data_lost_for_good "${database}"; fi
+  if [[ -n "${hosts}" ]]; then wait_for_primaries "${database}"; fi
+  require_comparable_survivors "${database}"
+  save_placement_of_removed_hosts "${database}"
 }
 
 # Plans the update of each database, and sets ADDITIONS to the databases that need an update. The reasons are:
 # - A host in the argument `candidates` was removed from the database, and can be added back.
 # - The database's Patroni configuration lacks an etcd member.
 # - An earlier run has not finished adding hosts to the database.
+# A database that fails its checks is added to FAILED_JOBS instead.
 plan_host_additions() {
   local candidates="$1"
   local observation database actions
   observation=$(gather_host_facts "${candidates}")
   for database in "${DATABASES[@]}"; do
-    if is_one_of "${database}" "${DATABASES_TO_RESTORE[@]}"; then continue; fi
-    plan_adding_hosts_back "${database}" "${observation}"
+    if is_one_of "${database}" "${DATABASES_TO_RESTORE[@]}" || has_job_failed "${database}"; then continue; fi
+    run_isolated plan_adding_hosts_back "${database}" "${observation}"
+    if has_job_failed "${database}"; then continue; fi
     actions=$(read_addition_plan "${database}" '.actions[].action')
     if [[ -n "${actions}" ]]; then ADDITIONS+=("${database}"); fi
   done
@@ -76,7 +79,11 @@ gather_host_facts() {
 plan_adding_hosts_back() {
   local database="$1" observation="$2"
   local directory="${SHARED_SCRATCH}/databases/${database}"
-  local update removal='null' known awaited is_outdated=false
+  local lost update removal='null' known awaited is_outdated=false
+  lost=$(list_lost_hosts_of_database "${database}" '')
+  if [[ -n "${lost}" && -n "${TARGET}" ]]; then
+    die 78 "database ${database} has not dropped its lost instances on ${lost} yet" 'leave out --target'
+  fi
   update=$(get_last_database_update "${database}") || die_database_unreadable "${database}"
   if [[ -e "${directory}/removal-plan.json" ]]; then removal=$(read_removal_plan "${database}" .); fi
   if is_listed "${database}" "${OPTIONS[--database]:-}"; then is_outdated=$(probe_patroni_lacks_voter "${database}"); fi
@@ -145,10 +152,12 @@ describe_host_addition_plan() {
 
 # Lists the effects of adding the hosts back, for the operator to confirm.
 announce_host_additions() {
-  local database effects unchecked withdrawn=''
+  local database effects updates unchecked withdrawn=''
   for database in "${ADDITIONS[@]}"; do
     effects=$(read_addition_plan "${database}" . | jq_list_addition_effects -r --arg id "${database}")
     announce_planned_effects "${effects}"
+    updates=$(read_addition_plan "${database}" '.actions[].kind // empty')
+    if [[ -n "${updates}" ]]; then announce_update_side_effects "${database}"; fi
     announce_task_cancellation "${database}"
     unchecked=$(read_addition_plan "${database}" '[.actions[] | select(.is_unchecked).nodes] | last // [] | join(", ")')
     if [[ -n "${unchecked}" ]]; then add_irreversible_effect "opening ${database}:${unchecked//, /, ${database}:} unchecked"; fi
@@ -176,7 +185,7 @@ require_valid_host_addition() {
   require_valid_update "${database}" "${directory}/addition.json" '' 'run recover.sh --replace'
   if ! has_nodes_to_copy "${database}"; then return 0; fi
   require_source_node "${database}" "${directory}/addition.json"
-  require_copyable_database "${database}" "${directory}/addition.json" 'To go on with other databases, name them with --database'
+  require_copyable_database "${database}" "${directory}/addition.json" 'The other databases do not wait for this one'
 }
 
 has_nodes_to_copy() {

@@ -10,7 +10,7 @@
 #   8   HOST=STATE for each server whose backup timers have a recorded state: see save_timer_state
 def includes_registered_host: any(.[]; IN($registered / "\n" | .[]));
 # Whether the re-add script still has work to do for one database, to restore what removed hosts had.
-def has_work: .copied[0] or .closed[0] or .first_backups[0] or (.hosts | keys | includes_registered_host)
+def has_work: .lost_hosts[0] or .copied[0] or .closed[0] or .first_backups[0] or (.hosts | keys | includes_registered_host)
   or (.voters and ($servers / " " - .voters | includes_registered_host));
 
 [([.quarantine[].host] - $servers / " " | unique), (.retired, .restore, .holds | keys),

@@ -83,7 +83,7 @@ const irreversibleRules: readonly (readonly [change: RegExp, words: RegExp])[] =
   [/pg_replication_(origin|slot)_advance/u, /subscription/u],
   [/pg_drop_replication_slot/u, /slots/u],
   [/^etcdctl user delete/u, /logins/u],
-  [/^etcdctl member remove|\/v1\/hosts\//u, /hosts/u],
+  [/^etcdctl member remove|host_statuses/u, /hosts/u],
   [/\/cancel/u, /cancelled task/u],
   [/^DELETE \S+\/databases\/|^docker service rm /u, /databases/u],
   [/remove_host=|half-added|drop the lost instances/u, /database nodes/u],

@@ -190,9 +190,9 @@ test('the changes of the usual recovery come first, with real values and their l
   expect(usual).toMatch(
     /if the Swarm has no leader:\n(?:.*\n)? +\d+ ! +docker swarm init --force-new-cluster/u,
   );
-  expect(usual).not.toMatch(/swarm leave|DELETE http/u);
+  expect(usual).not.toMatch(/swarm leave|user delete host-/u);
   expect(rest).toMatch(/! +docker swarm leave --force/u);
-  expect(rest).toMatch(/! +DELETE http:\/\/10\.0\.1\.1:3000\/v1\/hosts\/\$TARGET$/mu);
+  expect(rest).toMatch(/! +etcdctl user delete host-\$TARGET$/mu);
 });
 
 test('the usual recovery includes triage and promotion, and the audit page has the same totals', async () => {

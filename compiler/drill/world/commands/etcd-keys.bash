@@ -105,6 +105,10 @@ put_key() {
 }
 
 del_key() {
+  if [[ "$1" == */hosts/* ]]; then
+    load_model
+    remove_host_record "${1##*/}"
+  fi
   find_key_file "$1"
   rm -f -- "${KEY_FILE}" ${FLAG[prefix]:+"${KEY_FILE}"*}
 }

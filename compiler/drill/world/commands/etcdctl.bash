@@ -49,8 +49,8 @@ respond() {
       load commands/etcd-keys
       "${WORDS[0]}_key" "${WORDS[@]:1}"
       ;;
-    'user delete') rm -f -- "${STATE_DIR}/keys/${CLUSTER}/.revoked-${WORDS[2]}" ;;
-    'user list') (cd "${STATE_DIR}/instance" && printf 'instance-%s\n' *) ;;
+    'user delete') delete_user "${WORDS[2]}" ;;
+    'user list') list_users ;;
     'user get')
       if is "keys/${CLUSTER}/.revoked-${WORDS[2]}" ''; then printf '{"roles":["%s"]}\n' "${WORDS[2]}"; else echo '{}'; fi
       ;;
@@ -114,6 +114,21 @@ log_in() {
   [[ -n "${ETCDCTL_USER:-}" ]] || fail_with 'etcdserver: user name is empty'
   is "users/${CLUSTER}/${ETCDCTL_USER%%:*}" "${ETCDCTL_PASSWORD:-${ETCDCTL_USER#*:}}" \
     || fail_with 'etcdserver: authentication failed, invalid user ID or password'
+}
+
+# A host's user is a file with its password. Every instance has a user, unless a file marks that user as deleted.
+delete_user() {
+  local user="$1"
+  rm -f -- "${STATE_DIR}/keys/${CLUSTER}/.revoked-${user}" "${STATE_DIR}/users/${CLUSTER}/${user}"
+  if [[ -e "${STATE_DIR}/instance/${user#instance-}" ]]; then put "keys/${CLUSTER}/.deleted-${user}" yes; fi
+}
+
+list_users() {
+  local file
+  for file in "${STATE_DIR}/users/${CLUSTER}"/*; do echo "${file##*/}"; done
+  for file in "${STATE_DIR}"/instance/*; do
+    if is "keys/${CLUSTER}/.deleted-instance-${file##*/}" ''; then echo "instance-${file##*/}"; fi
+  done
 }
 
 list_members() {

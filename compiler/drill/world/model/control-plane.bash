@@ -158,7 +158,6 @@ advance_job() {
   case "${type}" in
     update | create) deploy_database "${entity}" ;;
     delete) rm -f -- "${STATE_DIR}"/{"database/${entity}.json",instance/*,database-service/*,replicated,primary} ;;
-    remove_host) remove_host_record "${entity}" ;;
     *) ;;
   esac
 }
@@ -168,7 +167,7 @@ deploy_database() {
   local id="$1" database host node
   edit_database "${id}" 'include "database"; .state = "available" | create_instances'
   take database "database/${id}.json"
-  rm -f -- "${STATE_DIR}"/database-service/*
+  rm -f -- "${STATE_DIR}"/database-service/* "${STATE_DIR}"/keys/*/.deleted-instance-*
   put "network/${id}-database" overlay
   for host in "${HOSTS[@]}"; do
     [[ "${database}" == *"\"host_id\":\"${host}\""* ]] || continue
@@ -215,11 +214,19 @@ edit_database() {
   put "${file}" "${edited}"
 }
 
-# Deletes the host's record in the Control Plane, together with its etcd user and its etcd membership.
+# Deletes the host's record in the Control Plane. Whatever the host has kept in etcd would get in its replacement's way.
 remove_host_record() {
-  local host="$1" cluster
+  local host="$1" cluster file instance_host
   take cluster current old
-  rm -f -- "${STATE_DIR}/record/${host}" "${STATE_DIR}/users/${cluster}/host-${host}"
-  sed -i "/|${host}|/d" "${STATE_DIR}/members/${cluster}"
+  if ! is "users/${cluster}/host-${host}" '' || grep -q "|${host}|" "${STATE_DIR}/members/${cluster}"; then
+    violation "${host} was removed, but has kept its etcd user or member"
+  fi
+  for file in "${STATE_DIR}"/instance/*; do
+    read -r instance_host _ <"${file}"
+    if [[ "${instance_host}" == "${host}" ]] && is "keys/${cluster}/.deleted-instance-${file##*/}" ''; then
+      violation "${host} was removed, but ${file##*/} can still log in to etcd"
+    fi
+  done
+  rm -f -- "${STATE_DIR}/record/${host}"
   if is "host/${host}/cp" serving; then put "host/${host}/cp" failing; fi
 }

@@ -52,7 +52,6 @@ run_event() {
     unit-gone) stop_unit "${target}" ;;
     lease) expire_lease "${target}" ;;
     job) advance_job "${target}" ;;
-    record-gone) remove_host_record "${target}" ;;
     *) unsupported "event ${kind}" ;;
   esac
 }

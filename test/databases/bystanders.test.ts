@@ -1,0 +1,149 @@
+// @module-tag slow
+
+// One database blocks neither another nor a host's replacement, and nothing happens to a database unannounced.
+
+import { expect, test } from 'vitest';
+import { runJq } from './cases.ts';
+import { type Cluster, setHostState } from './cluster.ts';
+import { expectExit, startHost } from './host.ts';
+
+const update = 'POST /v1/databases/db1?remove_host=host-2';
+const removal = 'unregister host-2';
+const lostInstance = 'db1-n2-9ptayhma';
+
+const readRecord = ({ etcd }: Cluster) => JSON.parse(etcd.get('plan-recovery/removed/db1') ?? '{}');
+
+async function loseHost2() {
+  const host = await startHost();
+  const { cluster } = host;
+  const { hosts, members } = cluster;
+  cluster.overrides.set('GET /v1/version', [200, { version: 'v1.0.0' }]);
+  cluster.progress = { n1: { n2: 5 }, n3: { n2: 5 } };
+  setHostState(cluster, 'host-2', 'unreachable');
+  return {
+    ...host,
+    remove: () => host.run('remove-host-2', '--apply'),
+    joinReplacement() {
+      Object.assign(cluster, { hosts, members });
+      setHostState(cluster, 'host-2', 'healthy');
+    },
+  };
+}
+
+/** host-2 has left the cluster while db1 could not be updated, because host-3 was down. */
+async function leaveDatabaseBehind() {
+  const host = await loseHost2();
+  const { cluster } = host;
+  const instance =
+    cluster.database.instances.find(({ id }) => id === lostInstance) ?? expect.fail();
+  instance.state = 'unknown';
+  setHostState(cluster, 'host-3', 'unreachable');
+  expectExit(await host.remove(), 75, 'db1 is also on host-3', 'host-2 has left the cluster');
+  setHostState(cluster, 'host-3', 'healthy');
+  return { ...host, instance };
+}
+
+test('a database that is not on the lost host is left alone, whatever its state', async () => {
+  const { cluster, remove } = await loseHost2();
+  cluster.database.spec.nodes.splice(1, 1);
+  cluster.database.instances.splice(1, 1);
+  cluster.database.state = 'failed';
+  setHostState(cluster, 'host-3', 'unreachable');
+  expectExit(await remove(), 0);
+  expect(cluster.changes).toEqual([removal]);
+  expect(readRecord(cluster)).toEqual({});
+});
+
+test('a host that seems to have its disk stays until every database has dropped it', async () => {
+  const { cluster, call } = await loseHost2();
+  const check = `describe_running_old_machine() { echo 'its Swarm node is ready'; }
+    record_job_status db1 78; load_host_records; remove_host_from_cluster host-2`;
+  expectExit(await call('remove-host-2', `DATABASES=(); ${check}`), 78, 'stays in the cluster');
+  expect(cluster.changes).toEqual([]);
+});
+
+test('a database that was left behind drops the lost host later, even without a replacement', async () => {
+  const { cluster, run } = await leaveDatabaseBehind();
+  expect(readRecord(cluster).lost_hosts).toEqual(['host-2']);
+  expect(cluster.commands.join()).toContain(`user delete instance-${lostInstance}`);
+  expectExit(await run('re-add', '--apply', '--all', '--no-verification'), 0, 'dropping n2');
+  expect(cluster.changes).toEqual([removal, update]);
+  expect(Object.keys(readRecord(cluster).hosts)).toEqual(['host-2']);
+  expect(readRecord(cluster).lost_hosts).toBeUndefined();
+});
+
+test('the lost instance is dropped before the replacement gets it, unless somebody has created it again', async () => {
+  const { cluster, run, joinReplacement, instance } = await leaveDatabaseBehind();
+  joinReplacement();
+  expectExit(await run('re-add', '--all'), 3, /dropping n2.*Add host-2 to database db1/su);
+  expectExit(await run('re-add-host-2'), 78, 'has not dropped its lost instances on host-2');
+
+  cluster.users = [`instance-${lostInstance}`];
+  expectExit(await run('re-add', '--all'), 78, 'has created it again', '--data-lost db1');
+  instance.state = 'available';
+  expectExit(await run('re-add', '--apply', '--all', '--no-verification'), 0, 'no lost instance');
+  expect(cluster.changes).toEqual([removal]);
+  expect(readRecord(cluster).lost_hosts).toBeUndefined();
+});
+
+test('an update that has failed before in the same way names its cause and a way forward', async () => {
+  const { cluster, remove } = await loseHost2();
+  const failure = { type: 'update', status: 'failed', error: 'no repository at 10:41' };
+  cluster.tasks = [{ ...failure, task_id: 'a' }];
+  Object.assign(cluster.task, failure, { task_id: 't', error: 'no repository at 11:02' });
+  const result = await remove();
+  expectExit(result, 1, 'failed twice in the same way: no repository', /POST \S+=host-2\./u);
+  expect(result.output).not.toContain('run this script again');
+  expect(cluster.changes).toEqual([update, removal]);
+});
+
+test('an instance that was stopped on purpose is stopped again after the update', async () => {
+  const { cluster, remove, call } = await loseHost2();
+  const [stopped, crashed] = cluster.database.instances.filter(({ id }) => id !== lostInstance);
+  if (stopped === undefined || crashed === undefined) expect.fail();
+  for (const instance of [stopped, crashed]) instance.state = 'stopped';
+  cluster.database.state = 'failed'; // the removal then waits for no primary
+  cluster.tasks = [
+    { task_id: 'a', type: 'stop_instance', status: 'completed', instance_id: stopped.id },
+  ];
+  const announce = 'announce_planned_effect() { echo "$*"; }; announce_update_side_effects db1';
+  expectExit(await call('remove-host-2', `load_databases; ${announce}`), 0, stopped.id);
+  expectExit(await remove(), 0);
+  expect([stopped.state, crashed.state]).toEqual(['stopped', 'available']);
+});
+
+test('the subscriptions of a lost node are forgotten, so that no replica waits for their slots', async () => {
+  const instance = (node_name: string, host_id: string) => ({
+    attributes: { spec: { node_name, host_id } },
+  });
+  const subscription = (provider: string, subscriber_node: string) => ({
+    identifier: { id: `${provider}:${subscriber_node}`, type: 'database.subscription' },
+    attributes: { subscriber_node },
+  });
+  const [lost, kept] = [subscription('n2', 'n3'), subscription('n3', 'n2')];
+  const describe = (subscriptions: readonly (typeof lost)[]) => ({
+    state: {
+      resources: {
+        'database.instance': {
+          a: instance('n2', 'host-2'),
+          b: instance('n2', 'host-4'),
+          c: instance('n3', 'host-3'),
+        },
+        'database.subscription': Object.fromEntries(
+          subscriptions.map((one) => [one.identifier.id, one]),
+        ),
+        'database.sync_event': { d: { dependencies: subscriptions.map((one) => one.identifier) } },
+      },
+    },
+  });
+  const forget = (hosts: string) =>
+    runJq(
+      '15-removal/forget-subscriptions',
+      JSON.stringify(describe([lost, kept])),
+      '--arg',
+      'hosts',
+      hosts,
+    );
+  expect(JSON.parse(await forget('host-2,host-3'))).toEqual(describe([kept]));
+  expect(await forget('host-2')).toBe('');
+});
