@@ -24,7 +24,7 @@ replace_program() {
 
 @test "an event is flushed before the script goes on, and syslog gets each one whole" {
   replace_program sync "cp '${LOG}' '${LOG}.on-disk'"
-  call "${prelude}; record_event api; cat '${LOG}.on-disk'; record_events \$'{}\\n{\"title\":\"$(printf '%02000d' 0)\"}'"
+  call "${prelude}; record_event api; cat '${LOG}.on-disk'; record_events \$'{\"event\":\"api\"}\n{\"title\":\"$(printf '%02000d' 0)\"}'"
   assert_output --regexp 'job@host:  \{"event":"api"\}$'
   run cat "${LOG}.syslog"
   assert_line --index 0 --regexp 'plan-recovery.*job@host \{"event":"api"\}$'
@@ -38,7 +38,7 @@ replace_program() {
   call "${prelude}; record_events \"\${EVENTS}\""
   assert_equal "$(grep -cF '(7)' "${LOG}")" 3
   assert_equal "$(sed 's/.*job@host //' "${LOG}.syslog")" '{"event":"error"}
-{"event":"database","status":"REPAIR","database":"app"}
+{"event":"database","database":"app","status":"REPAIR"}
 {"event":"start","user":"a\"b"}'
 }
 
