@@ -188,6 +188,16 @@ done
   assert_output --partial 'docker service update --force --detach --no-resolve-image control-plane_host-1'
 }
 
+@test "a task that had failed before the wait began is not blamed for a slow start" {
+  world_before "${start}"
+  set_state service/control-plane_host-1/constraint node.id==other
+  fault 'docker service ps --no-trunc *' run \
+    'echo "Preparing 3 minutes ago "; echo "Failed 14 minutes ago \"task: non-zero exit (137)\""; exit 0'
+  fails 75 'waiting for the API of host-1' "${start}"
+  assert_output --partial '--wait-factor 4'
+  refute_output --partial 'non-zero exit'
+}
+
 @test "a wait that times out shows the task's own error" {
   world_before "${start}"
   set_state service/control-plane_host-1/constraint node.id==other

@@ -4,7 +4,7 @@
 wait_for_service() {
   local service="$1" limit="$2" subject="$3"
   if ! poll_until "${@:2}"; then
-    require_no_service_error "${service}"
+    require_no_service_error "${service}" "${limit}"
     die_suggesting_longer_wait "${limit}" "${subject}" "check the log of ${service} for the cause"
   fi
 }

@@ -189,20 +189,22 @@ start_returning_service() {
   # Change: docker service update --replicas 1 ... --mount-add <start guard> ${SERVICE}
   if [[ "${replicas}" == 0 ]]; then block_start_until_recovered "${SERVICE}" "${DATA_DIR}" "${recovery_id}"; fi
   poll_until "${DEADLINE_API}" "the API of ${HOST}" 'serving|uninitialized|swarm error' probe_returning_service || true
-  if ! is_one_of "${LAST_STATE}" serving uninitialized 'swarm error'; then require_no_service_error "${SERVICE}"; fi
+  if ! is_one_of "${LAST_STATE}" serving uninitialized 'swarm error'; then
+    require_no_service_error "${SERVICE}" "${DEADLINE_API}"
+  fi
   if is_one_of "${LAST_STATE}" 'swarm error' 'no container'; then
     die_timed_out "Docker does not start ${SERVICE}: ${LAST_STATE}" \
       'systemctl restart docker, wait a minute, then run this script again'
   fi
 }
 
-# Exits with Swarm's error if a service has failed to start. Passes if a task is running, or if Docker cannot list the
-# tasks. Reads the two newest tasks, because a task that is waiting to restart does not show the previous task's error.
+# Exits with Swarm's error if a service has failed to start during a wait of `limit` seconds that has just ended. Passes
+# if a task is running, or if Docker cannot list the tasks.
 require_no_service_error() {
-  local service="$1"
+  local service="$1" limit="$2"
   local error
   error=$(docker_once service ps --no-trunc --format '{{.CurrentState}} {{.Error}}' "${service}" 2>/dev/null \
-    | awk '$1 == "Running" || NR > 2 { exit } /"/ { print; exit }') || true
+    | find_recent_task_error "$((limit * ${WAIT_FACTOR:-1}))") || true
   if [[ "${error}" == Pending* ]]; then
     # Swarm stops trying to schedule a task if its service is updated while the task's node is down.
     die 75 "${service} does not start: ${error}" \
@@ -211,6 +213,21 @@ require_no_service_error() {
     die 75 "${service} does not start: ${error}" \
       "correct the cause (docker service logs ${service} may say more), then run this script again"
   fi
+}
+
+# Reads a service's tasks, newest first, as lines such as `Failed 3 weeks ago "ERROR"`. Prints a task that has failed in
+# the last `seconds`, or that Swarm still cannot schedule. Swarm keeps old tasks, whose errors say nothing about this
+# start. Two tasks are read, because a task that is waiting to restart does not show the previous task's error.
+find_recent_task_error() {
+  local seconds="$1"
+  awk -v limit="${seconds}" '
+    $1 == "Running" || NR > 2 { exit }
+    { age = limit + 1 } # Docker rounds the age down, so the highest possible age is taken
+    $2 == "Less" { age = 1 }
+    $2 == "About" && $4 == "minute" { age = 120 }
+    $3 ~ /^second/ { age = $2 + 1 }
+    $3 ~ /^minute/ { age = ($2 + 1) * 60 }
+    /"/ && (age <= limit || $1 == "Pending") { print; exit }'
 }
 
 # Prints the state of a returning host's API, or why its Control Plane is down: `no container` or `swarm error`. A Swarm
