@@ -79,12 +79,19 @@ with_config() {
   source "${BATS_TEST_DIRNAME}/../../templates/functions/01-base/failures.sh"
   # shellcheck source=templates/functions/04-service/systemd/packages.sh
   source "${BATS_TEST_DIRNAME}/../../templates/functions/04-service/systemd/packages.sh"
+  local config="${BATS_TEST_TMPDIR}/config.json"
+  assert has_usable_postgres $'pgedge-postgresql17 17.1\npgedge-spock50_17 5.0' "${config}"
+  refute has_usable_postgres $'pgedge-postgresql17 17.1\npgedge-spock50_18 5.0' "${config}"
+  refute has_usable_postgres $'pgedge-postgresql-17 17.1\npgedge-control-plane 0.10.0' "${config}"
+  assert has_usable_postgres $'pgedge-postgresql-17 17.1\npgedge-control-plane 1.0.0' "${config}"
+
+  # From 1.0, only pg_config in the directory of a known version counts.
   install /dev/null "${BATS_TEST_TMPDIR}/pg_config"
   PATH+=":${BATS_TEST_TMPDIR}"
-  assert has_usable_postgres $'pgedge-postgresql17 17.1\npgedge-spock50_17 5.0'
-  refute has_usable_postgres $'pgedge-postgresql17 17.1\npgedge-spock50_18 5.0'
-  refute has_usable_postgres $'pgedge-postgresql-17 17.1\npgedge-control-plane 0.10.0'
-  assert has_usable_postgres 'pgedge-control-plane 1.0.0'
+  jq -n --arg found "${BATS_TEST_TMPDIR}" \
+    '{systemd: {pg_bin_dirs: {"15": $found, "16": "/no", "17": "/no", "18": "/no", "19": $found}}}' >"${config}"
+  refute has_usable_postgres $'pgedge-postgresql-17 17.1\npgedge-control-plane 1.0.0' "${config}"
+  assert has_usable_postgres 'pgedge-control-plane 1.1.0' "${config}"
 }
 
 @test "systemd: a client host is restarted once, and only after phase 4" {

@@ -32,7 +32,7 @@ require_service_matches_inventory() {
   esac
   require_config_matches_inventory "${credentials_dir}"
   require_no_old_address_in_unit
-  require_postgres_packages
+  require_postgres_packages "${credentials_dir}"
 }
 
 require_service_stopped() {

@@ -10,7 +10,7 @@ list_patroni_configs() {
 # Prints the databases that have a Patroni unit on this host.
 list_deployed_databases() { list_patroni_databases; }
 
-# There is nothing to remove on systemd. The database's units were on its hosts, and those hosts are lost.
+# There is nothing to remove on systemd. The instances' hosts are lost, and the Control Plane removes the other units.
 remove_database_services() { :; }
 
 # There is nothing to remove on systemd, where psql runs directly on the host and needs no helper service.
@@ -49,9 +49,12 @@ dump_instance() {
 # Prints the path of the newest pg_dump on this host, because pg_dump refuses to dump a newer Postgres server. The
 # pg_dump in PATH may not be the newest: on Debian, it has the version of the default Postgres cluster.
 find_newest_pg_dump() {
-  local in_path program version
+  local in_path configured program version
+  local -a directories
   in_path=$(type -P pg_dump) || in_path=''
-  for program in "${in_path}" /usr/pgsql-*/bin/pg_dump /usr/lib/postgresql/*/bin/pg_dump; do
+  configured=$(list_configured_postgres_directories "${CONFIG_FILE}") || return
+  mapfile -t directories <<<"${configured}"
+  for program in "${in_path}" "${directories[@]/%//pg_dump}" /usr/pgsql-*/bin/pg_dump /usr/lib/postgresql/*/bin/pg_dump; do
     if [[ ! -x "${program}" ]]; then continue; fi
     version=$(with_timeout 30 "${program}" --version) || return
     if [[ "${version}" =~ [0-9][0-9.]* ]]; then echo "${BASH_REMATCH[0]} ${program}"; fi
@@ -62,7 +65,7 @@ find_newest_pg_dump() {
 # host may be a new machine that has no copy on disk.
 run_postgres_client() {
   local seconds="$1" database="$2" instance="$3" database_name="$4" program="$5" flags="$6" arguments=("${@:7}")
-  local access host port connection directory search_path='' status=0
+  local access host port connection configured directory search_path='' status=0
   # Name the certificate files after this process, because several queries can run at once. Put them in SHARED_SCRATCH,
   # because a background job's SCRATCH can have a colon in its path. libpq would mistake a key file with such a path for
   # the name of an OpenSSL engine.
@@ -73,6 +76,8 @@ run_postgres_client() {
   if has_any_address_changed; then connection=$(replace_former_addresses . <<<"${connection}") || return; fi
   write_superuser_certificates "${access}" "${certificates}" || return
   for directory in /usr/pgsql-*/bin /usr/lib/postgresql/*/bin; do search_path=":${directory}${search_path}"; done
+  configured=$(list_configured_postgres_directories "${CONFIG_FILE}") || return
+  if [[ -n "${configured}" ]]; then search_path=":${configured//$'\n'/:}${search_path}"; fi
   PATH="${PATH}${search_path}" PGDATABASE="${database_name}" PGSSLROOTCERT="${certificates}.ca_cert" \
     PGSSLCERT="${certificates}.superuser_cert" PGSSLKEY="${certificates}.superuser_key" \
     with_timeout "${seconds}" "${program}" "${flags}" \

@@ -45,8 +45,9 @@ describe_how_to_restart_instance() {
 # Runs pg_waldump on an instance's WAL, using the Postgres version that wrote it.
 read_wal() {
   local directory="$2" options=("${@:3}")
-  local version
+  local version configured
   version=$(<"${directory}/pgdata/PG_VERSION") || return 2
-  PATH="/usr/pgsql-${version}/bin:/usr/lib/postgresql/${version}/bin:${PATH}" \
+  configured=$(list_configured_postgres_directories "${CONFIG_FILE}" "${version}") || return 2
+  PATH="${configured:+${configured}:}/usr/pgsql-${version}/bin:/usr/lib/postgresql/${version}/bin:${PATH}" \
     with_timeout 30 pg_waldump --path "${directory}/pgdata/pg_wal" "${options[@]}"
 }
