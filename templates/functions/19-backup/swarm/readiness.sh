@@ -26,14 +26,16 @@ report_images_for_new_machine() {
 # from the databases' own images. The Control Plane takes them from its version manifest, a list of Postgres images.
 list_validation_images() {
   local container="$1" manifests="$2"
-  local versions repository images
+  local databases versions spock_versions repository images
   local -a files
-  versions=$(api_request 15 -f "${API_URL}/v1/databases" | jq -nc '[input.databases[]?.instances[]?.postgres.version]')
+  databases=$(api_request 15 -f "${API_URL}/v1/databases")
+  versions=$(jq -nc '[input.databases[]?.instances[]?.postgres.version]' <<<"${databases}")
+  spock_versions=$(jq -nc '["5", (input.databases[]?.instances[]?.spock.version | strings | split(".")[0])]' <<<"${databases}")
   if [[ -n "${manifests}" ]]; then
     mapfile -t files <<<"${manifests}"
-    images=$(jq -r --argjson versions "${versions}" \
-      '.images.postgres[]? | select(.default or IN(.postgres_version; $versions[])).image' "${files[@]}")
-  elif ! images=$(list_built_in_postgres_images "${container}" "${versions}"); then
+    images=$(jq -r --argjson versions "${versions}" --argjson spock "${spock_versions}" '.images.postgres[]?
+      | select(.default or IN(.postgres_version; $versions[]) and IN(.spock_version // "5"; $spock[])).image' "${files[@]}")
+  elif ! images=$(list_built_in_postgres_images "${container}" "${versions}" "${spock_versions}"); then
     warn "the list of images may be incomplete: could not find the image of the Control Plane's default Postgres version, which the Control Plane runs to check a port. Add that image to the images that you save: see no-registry.md"
     return 0
   fi
@@ -46,16 +48,17 @@ list_validation_images() {
 # into its binary, and the API does not show them, so this searches the binary. Fails if it finds no tag for the default
 # Postgres version.
 list_built_in_postgres_images() {
-  local container="$1" versions="$2"
+  local container="$1" versions="$2" spock_versions="$3"
   local default pattern program tags
   default=$(api_request 15 -f "${API_URL}/v1/hosts" | jq -ner --arg host "${HOST}" \
     'input | (.hosts? // .)[] | select(.id == $host).default_pgedge_version.postgres_version | strings') || return
   pattern=$(jq -r --arg default "${default}" '[$default, (.[] | strings)] | join("|") | gsub("[.]"; "[.]")' <<<"${versions}") || return
+  pattern="(${pattern})-spock[${spock_versions//[^0-9]/}][.][0-9.]+(-(beta|rc)[0-9]+)?"
   program=$(jq -er 'select(.Path) | "\(.Id):\(.Path)"' <<<"${container}") || return
   # Search the binary for image tags, which end in a number. Since Control Plane 0.10, a quote follows that number. In
   # earlier binaries, unrelated digits can follow it directly, so without a quote only its first digit is taken.
   tags=$(with_timeout "${DEADLINE_TRANSFER}" 'docker' cp --follow-link "${program}" - \
-    | LC_ALL=C grep -aoE "(${pattern})-spock[0-9.]+-standard-([0-9]+\"|[0-9])" | tr -d '"' | sed 's/^/pgedge-postgres:/') || return
+    | LC_ALL=C grep -aoE "${pattern}-standard-([0-9]+\"|[0-9])" | tr -d '"' | sed 's/^/pgedge-postgres:/') || return
   [[ "${tags}" == *":${default}-"* ]] && printf '%s\n' "${tags}"
 }
 
