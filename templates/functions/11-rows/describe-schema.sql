@@ -6,7 +6,7 @@
 --
 -- Equal schemas can look different. Copying a node dumps its SQL expressions and parses them again, which moves casts
 -- and parentheses. Nodes may also generate different names for constraints and indexes. So constraints and indexes are
--- identified by their definitions, without casts and parentheses.
+-- identified by their definitions, without casts and parentheses. Queries also lose the aliases that parsing adds.
 SET TimeZone = UTC;
 WITH schemas AS (
     SELECT * FROM pg_namespace
@@ -29,9 +29,28 @@ WITH schemas AS (
     UNION ALL SELECT format('%s.%I', name, attname), attacl FROM relations JOIN pg_attribute ON attrelid = id
     UNION ALL SELECT name, coalesce(proacl, acldefault('f', proowner)) FROM routines
     UNION ALL SELECT format('schema %I', nspname), coalesce(nspacl, acldefault('n', nspowner)) FROM schemas),
+  queries (parent, part, query) AS (
+    SELECT name, 'query', pg_get_viewdef(id) FROM relations WHERE relkind = 'v'
+    UNION ALL SELECT name, format('rule %I', rulename), ev_enabled::text || pg_get_ruledef(r.oid)
+    FROM relations JOIN pg_rewrite AS r ON ev_class = id AND rulename <> '_RETURN'
+    UNION ALL SELECT name, format('definition of trigger %I', tgname), pg_get_triggerdef(t.oid)
+    FROM relations JOIN pg_trigger AS t ON tgrelid = id AND NOT tgisinternal
+    WHERE tgnargs > 0 OR tgqual IS NOT NULL OR tgattr <> '' OR tgdeferrable
+    UNION ALL SELECT name, 'body', pg_get_function_sqlbody(oid) FROM routines WHERE prosqlbody IS NOT NULL
+    UNION ALL SELECT name, 'signature', concat(pg_get_function_arguments(oid), pg_get_function_result(oid)) FROM routines
+    UNION ALL SELECT name, 'configuration', proconfig::text FROM routines WHERE proconfig IS NOT NULL),
   objects (parent, part, definition) AS (
     SELECT name, NULL, concat('owned by ', relowner::regrole, CASE WHEN relrowsecurity THEN ', with row security' END)
     FROM relations
+    UNION ALL SELECT parent, part, 'version ' || to_hex(hashtext(regexp_replace(query,
+      '::(character varying|double precision|[a-z_.]+)([[][]])?| AS ("[^"]*"|\w+)(?=,|\)|;|\n|$)|[()]', '', 'g'))) FROM queries
+    UNION ALL SELECT name, 'forced row security', 'on' FROM relations WHERE relforcerowsecurity
+    UNION ALL SELECT name, 'option ' || option_name, option_value
+    FROM relations, pg_options_to_table(reloptions) WHERE relkind = 'v'
+    UNION ALL SELECT name, 'list of columns', string_agg(quote_ident(attname), ', ' ORDER BY attnum)
+    FROM relations JOIN pg_attribute ON attrelid = id AND attnum > 0 WHERE relkind = 'v' GROUP BY name
+    UNION ALL SELECT name, format('identity of column %I', attname), CASE attidentity WHEN 'a' THEN 'ALWAYS' ELSE 'BY DEFAULT' END
+    FROM relations JOIN pg_attribute ON attrelid = id AND attidentity <> '' AND NOT attisdropped WHERE NOT relispartition
     UNION ALL SELECT name, format('column %I', attname), concat_ws(' ', format_type(atttypid, atttypmod),
       'COLLATE ' || nullif(nullif(attcollation, 0), 100)::regcollation, CASE WHEN attnotnull THEN 'NOT NULL' END,
       CASE attgenerated WHEN '' THEN 'DEFAULT ' ELSE 'GENERATED AS ' END || translate(pg_get_expr(adbin, adrelid), '()', ''))
@@ -68,7 +87,15 @@ WITH schemas AS (
     UNION ALL SELECT name, format('policy %I %s %s %s', polname, polcmd, pg_get_expr(polqual, id), pg_get_expr(polwithcheck, id)),
       'for ' || array_to_string(ARRAY(SELECT role::regrole::text FROM unnest(polroles) AS role ORDER BY 1), ', ')
     FROM relations JOIN pg_policy ON polrelid = id
+    UNION ALL SELECT name, format('kind of policy %I', polname), 'RESTRICTIVE'
+    FROM relations JOIN pg_policy ON polrelid = id AND NOT polpermissive
     UNION ALL SELECT name, NULL, 'version ' || to_hex(hashtext(prosrc)) FROM routines
+    UNION ALL SELECT name, 'declaration', concat_ws(' ',
+      CASE provolatile WHEN 'i' THEN 'IMMUTABLE' WHEN 's' THEN 'STABLE' ELSE 'VOLATILE' END,
+      CASE WHEN proisstrict THEN 'STRICT' END, CASE WHEN proleakproof THEN 'LEAKPROOF' END,
+      CASE WHEN prosecdef THEN 'SECURITY DEFINER of ' || proowner::regrole END) FROM routines
+    UNION ALL SELECT name, 'default', translate(pg_get_expr(typdefaultbin, 0), '()', '') FROM types WHERE typdefaultbin IS NOT NULL
+    UNION ALL SELECT name, 'constraint NOT NULL', 'present' FROM types WHERE typnotnull
     UNION ALL SELECT name, NULL, coalesce((SELECT string_agg(quote_literal(enumlabel), ', ' ORDER BY enumsortorder)
       FROM pg_enum WHERE enumtypid = types.oid), format_type(typbasetype, typtypmod)) FROM types
     UNION ALL SELECT name, 'grant to ' || CASE grantee WHEN 0 THEN 'PUBLIC' ELSE grantee::regrole::text END,

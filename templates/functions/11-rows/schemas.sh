@@ -20,3 +20,23 @@ read_schema_differences() {
       | {schemas: [$primaries | to_entries[] | {node: .key} + $answers[.value].schema]}' | jq_compare_schemas -c \
     | jq_describe_schema_differences -r
 }
+
+# Saves a warning for each node that has missed schema changes, according to a finished comparison of the rows.
+# Equal schemas do not prove that the node has those changes now, because no comparison covers every kind of statement.
+# The warning keeps the database from being `ok` once the record of the missed commits is gone.
+save_warnings_of_missed_ddl() {
+  local database="$1"
+  local file="${SCRATCH}/comparison.${database}"
+  local warnings saved text verdict
+  warnings=$(jq_describe_missed_ddl -r "${file}.plan.json")
+  if [[ -z "${warnings}" ]]; then return 0; fi
+  saved=$(get_missing_rows_warnings "${database}")
+  while IFS= read -r text; do
+    warn "database ${database}: ${text}"
+    if [[ "${saved}" != *"${text}"* ]]; then save_missing_rows_warning "${database}" "${text}" </dev/null; fi
+  done <<<"${warnings}"
+  # A new warning would make the next run compare all tables again, so record that this comparison has covered it.
+  saved=$(get_missing_rows_warnings "${database}")
+  verdict=$(jq -c --arg notes "${saved}" '.notes = $notes' "${file}.verdict.json")
+  echo "${verdict}" >"${file}.verdict.json"
+}

@@ -179,6 +179,9 @@ compare_rows_where_needed() {
       '{verdict: {run, notes, findings, remarks, is_unfinished, tables,
         choices: [.plan_id, .questions[]?.choices[]?.id | values],
         undecided: [.questions[]? | "\(.table) \(.rows)"]}, comparison: {$mode, $status}}')
+    if [[ "${mode}" == 'apply' ]]; then # the repair script may have saved a warning
+      outcome+=$(get_missing_rows_warnings "${database}" | jq -Rnc '{notes: [inputs], remote_notes: {}}')
+    fi
     report=$(jq --arg id "${database}" 'select(.id == $id or .id == null) | ., (select(.id) | {earlier_run: .verdict.run})' \
       <<<"${REPORTS} ${outcome}" | jq_assess_database -sc)
     others=$(jq -c --arg id "${database}" 'select(.id != $id)' <<<"${REPORTS}")

@@ -1,12 +1,12 @@
 -- Spock's catalogs and the functions that change them, for a Postgres without Spock. Nothing is replicated.
 CREATE SCHEMA spock;
 SET search_path = spock;
-CREATE TABLE node (node_id oid PRIMARY KEY, node_name name);
+CREATE TABLE node (node_id oid PRIMARY KEY, node_name name, location text);
 CREATE TABLE node_interface (if_id oid, if_dsn text);
 CREATE TABLE local_node (node_id oid, node_local_interface oid GENERATED ALWAYS AS (node_id) STORED);
 CREATE TABLE subscription (sub_id oid, sub_name name, sub_origin oid, sub_target oid, sub_enabled boolean,
   sub_slot_name name, sub_replication_sets text[], sub_origin_if oid GENERATED ALWAYS AS (sub_origin) STORED,
-  sub_forward_origins text[]);
+  sub_forward_origins text[], sub_apply_delay interval DEFAULT '0', sub_force_text_transfer boolean DEFAULT false);
 CREATE TABLE local_sync_status (sync_kind "char", sync_subid oid, sync_nspname name, sync_relname name, sync_status "char");
 CREATE TABLE progress (node_id oid, remote_node_id oid, remote_commit_ts timestamptz, remote_lsn pg_lsn);
 CREATE TABLE replication_set (set_id serial, set_name name UNIQUE, replicate_insert boolean, replicate_update boolean,
@@ -16,7 +16,9 @@ CREATE TABLE replication_set_table (set_id oid, set_reloid regclass, set_att_lis
 CREATE TABLE exception_log (remote_origin oid, remote_commit_ts timestamptz, table_schema text, table_name text,
   operation text, retry_errored_at timestamptz DEFAULT clock_timestamp(), remote_old_tup jsonb, remote_new_tup jsonb,
   error_message text DEFAULT 'logical replication did not find row to be updated');
-CREATE TABLE queue (message text);
+CREATE TABLE queue (message_type "char", message json, queued_at timestamptz DEFAULT now());
+CREATE TABLE replication_set_seq (set_id oid, set_seqoid regclass, PRIMARY KEY (set_id, set_seqoid));
+CREATE TABLE pii (pii_schema text, pii_table text, pii_column text);
 
 CREATE FUNCTION spock_gen_slot_name(database name, provider name, subscription name) RETURNS name
 RETURN format('spk_%s_%s_%s', database, provider, left(subscription, 16));
@@ -37,6 +39,9 @@ CREATE FUNCTION repset_remove_table(name, regclass, boolean = true) RETURNS void
 BEGIN ATOMIC
   DELETE FROM replication_set_table t USING replication_set s WHERE s.set_id = t.set_id AND set_name = $1 AND set_reloid = $2;
 END;
+
+CREATE FUNCTION repset_add_seq(name, regclass, boolean = false) RETURNS void
+BEGIN ATOMIC INSERT INTO replication_set_seq SELECT set_id, $2 FROM replication_set WHERE set_name = $1; END;
 
 CREATE FUNCTION sub_add_repset(name, name) RETURNS int
 BEGIN ATOMIC UPDATE subscription SET sub_replication_sets = sub_replication_sets || $2::text WHERE sub_name = $1 RETURNING 1; END;

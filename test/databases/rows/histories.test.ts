@@ -149,7 +149,7 @@ test.each(seeds)('history %i', async (seed) => {
     ({ name }) => format(expected.n1)[name]?.join() !== format(expected.n2)[name]?.join(),
   );
   expect(/db1 +(\w+)/u.exec(output.slice(output.indexOf('DATABASE')))?.[1], output).toBe(
-    differing.some(({ key }) => key !== null) ? 'REPAIR' : 'ok',
+    migration !== null || differing.some(({ key }) => key !== null) ? 'REPAIR' : 'ok',
   );
   expect([...new Set(output.match(/(?<=rows? of public\.)\w+/gu))].sort(), output).toEqual(
     differing.map(({ name }) => name),

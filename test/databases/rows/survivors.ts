@@ -44,7 +44,7 @@ export async function startSurvivors(schema: string) {
       COMMIT; SELECT extract(epoch FROM pg_xact_commit_timestamp(:'id'))`,
     ).split('\n');
     const queued = /\b(ALTER|CREATE|DROP) /u.test(statements)
-      ? "; INSERT INTO spock.queue VALUES ('DDL')"
+      ? "; INSERT INTO spock.queue VALUES ('D')"
       : '';
     for (const node of receivers)
       nodes.applyFrom(

@@ -19,6 +19,8 @@
 --   gaps            the reasons why a node may lack commits, each with the table's name if that is known
 --   lagging         the nodes that lack commits, and the rows that only those nodes have
 --   doubts          the reasons why the missed commits may have changed more than the WAL shows
+--   missed_ddl      the nodes that have missed schema changes, each with their origin and the time of the first. The
+--                   origin is null if the node has discarded them during this incident
 -- Writes: plan_comparison
 CREATE FUNCTION pg_temp.advance(deadline timestamptz) RETURNS boolean LANGUAGE plpgsql AS $$
 DECLARE failed record;
@@ -92,6 +94,16 @@ SELECT jsonb_build_object(
   'complete', (TABLE complete_node),
   'gaps', ARRAY(SELECT DISTINCT to_jsonb(missed_commits) - 'is_new' FROM missed_commits),
   'lagging', ARRAY(SELECT to_jsonb(lagging) FROM lagging ORDER BY node),
+  'missed_ddl', ARRAY(
+    SELECT jsonb_build_object('node', node, 'origin', origin,
+      'since', to_char(min(at) AT TIME ZONE 'UTC', 'YYYY-MM-DD HH24:MI:SS "UTC"'))
+    FROM (SELECT node, origin, at FROM plan_comparison.evidence WHERE kind = 'ddl'
+      UNION ALL SELECT node, NULL, at FROM nodes, pg_temp.query(node, format(
+        'SELECT remote_commit_ts FROM spock.exception_log WHERE operation = ''SQL'' AND retry_errored_at > %L',
+        greatest(least(recent_from, (SELECT min(after) FROM plan_comparison.losses)),
+          (SELECT checked->>node FROM request)::timestamptz))) AS (at timestamptz)
+      WHERE is_planned) AS missed
+    GROUP BY node, origin),
   'doubts', ARRAY(
     SELECT DISTINCT jsonb_build_object('node', node, 'origin', origin, 'text', detail)
     FROM plan_comparison.evidence WHERE kind = 'doubt'))

@@ -78,7 +78,7 @@ BEGIN
   INSERT INTO plan_comparison.evidence (node, kind, name)
   SELECT DISTINCT node, CASE kind WHEN 'doubt' THEN 'anything' ELSE 'replayed' END, name
   FROM nodes, pg_temp.examine_wal(node, 0, format('pg_temp.find_repeated_commits(%L, %L)', replayed->>0, replayed->>1))
-  WHERE replayed <> '[]'
+  WHERE replayed <> '[]' AND kind <> 'ddl'
   UNION SELECT node, 'anything', NULL FROM nodes WHERE replayed = '[]';
   ANALYZE plan_comparison.evidence;
 END $$;

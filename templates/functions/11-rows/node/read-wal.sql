@@ -93,11 +93,15 @@ CREATE FUNCTION pg_temp.read_old_key(r records) RETURNS bytea LANGUAGE sql AS $$
 --   written   a table that the transactions have written to
 --   deleted   a key that they have deleted, in its on-disk form
 --   doubt     a reason why this result may be incomplete
+--   ddl       the time at which the origin queued the first of their schema changes, if they have any
 CREATE FUNCTION pg_temp.examine_commits(origin oid)
 RETURNS TABLE (kind text, name text, detail text, at timestamptz)
 LANGUAGE plpgsql AS $$
 BEGIN
   IF NOT EXISTS (TABLE commits) THEN RETURN; END IF;
+  -- Spock keeps each schema change that it has sent or applied in its queue, so this needs no WAL.
+  RETURN QUERY SELECT 'ddl', NULL, NULL, min(queued_at) FROM spock.queue
+  WHERE message_type IN ('Q', 'D') AND xmin IN (SELECT xid FROM commits) HAVING count(*) > 0;
   IF NOT pg_temp.load_wal_records(origin) THEN
     RETURN QUERY SELECT 'doubt', NULL, 'are no longer all in the WAL', now();
   END IF;
