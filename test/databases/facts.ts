@@ -125,6 +125,7 @@ const instance = describeObject({
   node: [text, 'Its node.'],
   status: [text, 'Its state according to the API.'],
   error: [text, 'Its error according to the API.'],
+  rejection: [text, 'The reason that Postgres has given for rejecting a query.'],
   refuses_failover: [flag, 'Its Patroni has the tag nofailover.'],
   is_quarantined: [flag, 'It may not start until its WAL has been checked.'],
   state: [state, 'Where it is in its WAL. Without this, it has not answered.'],

@@ -658,6 +658,14 @@ test('a replacement that lacks the version of the database is told which to inst
   expect(cluster.changes).toEqual([]);
 });
 
+test('a node that hba_file would leave open to clients is added only with --writes-paused', async () => {
+  const { cluster, reAdd } = await replaceHost2();
+  cluster.database.spec.postgresql_conf = { hba_file: '/etc/own_hba.conf' };
+  expectExit(await reAdd(), 78, 'a new node cannot be closed to clients');
+  expect(cluster.changes).toEqual([]);
+  expectExit(await reAdd('--writes-paused'), 0);
+});
+
 test('a database whose name allows only one addition waits until all of its hosts have joined', async () => {
   const { cluster, run } = await startHost();
   const { hosts, members } = cluster;

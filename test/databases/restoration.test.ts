@@ -235,3 +235,17 @@ test('a later minor version that restricts output plugins is told to allow that 
     output_plugin_libraries: expect.stringContaining('spock_output'),
   });
 });
+
+test('says what the restore cannot keep: a closed node with hba_file, and the absence of Spock', async () => {
+  const { cluster, reAdd } = await loseSite({
+    spock_version: undefined,
+    postgresql_conf: { hba_file: '/etc/own_hba.conf' },
+  });
+  Object.assign(cluster.hosts[0] ?? {}, { default_pgedge_version: { spock_version: '5' } });
+  expectExit(await reAdd('--source-node', 'n1'), 78, 'cannot be closed to clients');
+  expectExit(
+    await reAdd('--source-node', 'n1', '--writes-paused'),
+    3,
+    'installing Spock in database db1',
+  );
+});

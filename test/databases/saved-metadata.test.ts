@@ -6,6 +6,7 @@ test('a node that is away follows a migration that the others have had since its
     system,
     objects: { table, own },
     subscriptions: {},
+    extras: [],
   });
   const saved = { n1: describe('1', 'old', 'a'), n2: describe('2', 'old', 'b') };
   const input = `${JSON.stringify({ metadata: { n1: describe('1', 'new', 'a') }, saved_metadata: saved })} []`;

@@ -16,6 +16,9 @@ exec 3<>"/dev/tcp/127.0.0.1/$(<"${0%/*}/../port")" || exit 1
 } >&3
 read -r _ status _ <&3 || exit 1
 while read -r header <&3 && [[ "${header}" != $'\r' ]]; do :; done
-if [[ "${status}" == 200 ]]; then exec cat <&3; fi
+if [[ "${status}" == 207 ]]; then # the tool succeeds, but first prints errors
+  IFS= read -r -d '' errors <&3 && printf '%s' "${errors}" >&2
+fi
+if [[ "${status}" == 20[07] ]]; then exec cat <&3; fi
 cat <&3 >&2
 exit 1

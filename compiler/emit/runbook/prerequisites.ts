@@ -12,6 +12,9 @@ const packageRequirements: readonly Inline[] = [
   sentence`the packages ${code('pgedge-control-plane')}, with its ${code('config.json')}, ${code('pgedge-patroni')} and ${code('pgedge-pgbackrest')}, in the versions of the other hosts`,
   sentence`on Debian and Ubuntu, for each Postgres version NN, ${code('pgedge-postgresql-NN')} and ${code('pgedge-postgresql-NN-spock50')}. They start a database of their own, which takes port 5432, so run ${code('systemctl disable --now postgresql postgresql@NN-main')}`,
   sentence`on RHEL and its relatives, for each Postgres version NN, ${code('pgedge-postgresqlNN')}, ${code('pgedge-postgresqlNN-contrib')} and ${code('pgedge-spock50_NN')}, with the EPEL and CRB repositories enabled`,
+  [
+    'on a host of a PostgREST, MCP or RAG server, its package, in the version that the spec of its database names',
+  ],
 ];
 
 function describeOpenPorts({ hosts, orchestrator }: Plan['cluster']): Inline {

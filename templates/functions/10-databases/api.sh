@@ -197,6 +197,7 @@ require_valid_update() {
     users=$(jq -r '[.spec.database_users[]?.username] | join(" or ")' "${request_file}") || return
     die 78 "database ${database} has a service without a database user to connect as" "add --connect-as USER: ${users}"
   fi
+  require_service_packages "${database}" "${request_file}"
   require_registry_for_spec_images "${database}" "${request_file}"
 }
 

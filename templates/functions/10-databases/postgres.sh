@@ -24,9 +24,11 @@ query_with_reconnect() {
 # Runs several queries on several instances. The arguments are a time limit, a database id, the database's name in
 # Postgres, and then three for each query: the INSTANCES to run it on, a LABEL for its result, and the SQL. Prints
 # {INSTANCE: {LABEL: RESULT}}, leaving out the queries that have failed. Connecting takes longer than a query, so each
-# instance gets a single session, and the sessions run in parallel.
+# instance gets a single session, and the sessions run in parallel. Afterwards, list_rejections says why a query failed.
 ask_instances() {
+  local database="$2"
   local index instances answers
+  : >"${SCRATCH}/rejections.${database}" || return
   instances=$(for ((index = 4; index <= $#; index += 3)); do echo "${!index}"; done | tr ' ' '\n' | sort -u) || return
   answers=$(query_each_in_parallel "${instances}" run_queries_in_one_session "$@" | paste -sd ,) || return
   echo "{${answers}}"
@@ -44,11 +46,48 @@ run_queries_in_one_session() {
   done
   output=$(query_with_reconnect "${seconds}" "${database}" "${instance}" "${database_name}" "${queries[@]}" \
     2>"${error_file}") || echo "exit status $?" >>"${error_file}"
-  if [[ -s "${error_file}" ]]; then debug "could not query ${instance}: $(<"${error_file}")"; fi
+  if [[ -s "${error_file}" ]]; then
+    debug "could not query ${instance}: $(<"${error_file}")"
+    describe_rejection "${instance}" <"${error_file}" >>"${SCRATCH}/rejections.${database}" || return
+  fi
   awk -v instance="${instance}" '
     /^answer .* false$/ { answers = answers ",\"" $2 "\":" (result ~ /^([[{"0-9]|true$|false$)/ ? result : "null") }
     { result = $0 }
     END { print "\"" instance "\":{" substr(answers, 2) "}" }' <<<"${output}"
+}
+
+# Reads psql's errors, and prints a sentence with the reason if Postgres has rejected a statement or the connection.
+# Prints nothing if Postgres has not answered. Only an error's first line is used, because its details may quote a row.
+describe_rejection() {
+  local instance="$1"
+  local line of_statement='^[[:upper:]]+:  (.*)' of_connection=' failed: [[:upper:]]+:  (.*)'
+  while IFS= read -r line; do
+    if [[ "${line}" =~ ${of_statement} ]]; then
+      echo "${instance} has rejected a statement (${BASH_REMATCH[1]})"
+      return
+    elif [[ "${line}" =~ ${of_connection} ]]; then
+      echo "${instance} has rejected the connection (${BASH_REMATCH[1]})"
+      return
+    fi
+  done
+}
+
+# Prints a line for each instance that has rejected a query in the last call of ask_instances for this database. Each
+# line begins with the instance's id.
+list_rejections() {
+  local database="$1"
+  local file="${SCRATCH}/rejections.${database}"
+  if [[ -s "${file}" ]]; then sort -- "${file}"; fi
+}
+
+# Prints why the last call of ask_instances for this database has failed, for the end of a message. That is the reason
+# that Postgres has given, or else the argument `otherwise`.
+explain_failed_query() {
+  local database="$1" otherwise="${2:-plan-recovery/log says why}"
+  local rejections
+  rejections=$(list_rejections "${database}") || rejections=''
+  rejections="${rejections//$'\n'/; }"
+  echo "${rejections:-${otherwise}}"
 }
 
 # Like ask_instances, but for one query on one instance. Prints the result. If the query fails, this function fails too
@@ -60,10 +99,20 @@ ask_instance() {
   [[ "${answers}" == *'":{"result":'* ]] && jq -c '.[].result' <<<"${answers}"
 }
 
-# Exits because an instance has not answered a query. `undone` is a phrase that tells the operator what was not done.
+# Exits because a query of ask_instance has failed. `undone` is a phrase that tells the operator what was not done.
 die_instance_query_failed() {
   local instance="$1" undone="$2"
+  local rejection
+  rejection=$(grep -hs -m 1 "^${instance} " "${SCRATCH}"/rejections.*) || rejection=''
+  if [[ -n "${rejection}" ]]; then die 75 "${rejection}, so ${undone}" 'correct that cause, then run this script again'; fi
   die_timed_out "could not query ${instance}, so ${undone}" 'plan-recovery/log says why. Run this script again'
+}
+
+# Succeeds if the database in this file, an answer of the API, has Spock. Since Control Plane 1.0, a database of one
+# node on systemd may lack it. Postgres would then reject every statement that names Spock's catalogs.
+is_spock_database() {
+  local database_file="$1"
+  is_true '.spec | .spock_version or .nodes[1]' "${database_file}"
 }
 
 # Waits until a Spock subscriber has applied everything that a provider has committed so far, or fails. The arguments

@@ -24,7 +24,7 @@ finish_promotions() {
 # Lets the other nodes of a database replicate from its promoted nodes again, and records any commits they have missed.
 resume_subscribers() {
   local database="$1" records="$2"
-  local plan name primaries unanswered pair scope peer own theirs slots progress
+  local plan name primaries unanswered pair scope peer own theirs slots progress rejections
   local -a pairs resumed=()
   info "Looking for the nodes of ${database} that must resume replication from a new primary"
   if ! plan=$(list_resumable_subscribers "${database}" "${records}"); then
@@ -33,6 +33,8 @@ resume_subscribers() {
   fi
   { read -r name && read -r _ && read -r primaries && read -r unanswered && mapfile -t pairs; } <<<"${plan}"
   if [[ "${unanswered}" != '-' ]]; then
+    rejections=$(list_rejections "${database}")
+    if [[ -n "${rejections}" ]]; then warn "${rejections//$'\n'/; }"; fi
     info "Not answering yet: ${unanswered} of database ${database}. A later step resumes their replication with the new primary"
   fi
   if [[ -z "${primaries}" ]]; then return 0; fi
@@ -43,7 +45,8 @@ resume_subscribers() {
     read -r scope peer own theirs slots <<<"${pair}"
     progress='{}'
     if [[ "${theirs}" != 'removed' ]] && ! progress=$(ask_instance "${database}" "${theirs}" "${name}" "${SQL_PROGRESS}"); then
-      warn "could not query ${theirs}, so ${peer} does not receive the changes of ${scope} yet. A later step tries again"
+      rejections=$(explain_failed_query "${database}" "could not query ${theirs}")
+      warn "${rejections}, so ${peer} does not receive the changes of ${scope} yet. A later step tries again"
       continue
     fi
     resume_subscriber "${scope}" "${peer}" "${name}" "${own}" "${theirs}" "${progress}" "${slots}"

@@ -1,6 +1,6 @@
 -- Checks whether a new node could be copied from this node. Reads only the system catalogs. Returns:
 --   blockers   the problems found, as [{text, is_blocking}]. The copy will fail if is_blocking, and else may fail
---   needs      the versions of Postgres and of the extensions that the new node's host must have installed
+--   needs      the versions of Postgres and of the extensions, and the locales, that the new node's host must have
 --   offset     the UTC offset of the session's time zone
 WITH members AS (
     SELECT set_reloid::oid AS id, coalesce(pg_partition_root(set_reloid), set_reloid)::oid AS root,
@@ -63,6 +63,8 @@ WITH members AS (
     UNION SELECT 'with spock.exception_behaviour = sub_disable, a missed row stops replication, and with it the repair: '
       'set it to transdiscard in postgresql_conf'
     WHERE current_setting('spock.exception_behaviour', true) = 'sub_disable'
+    UNION SELECT format('rows cannot be compared without the extension %s: install the contrib package of Postgres', name)
+    FROM unnest('{dblink,pageinspect,pg_walinspect}'::name[]) AS name WHERE name NOT IN (SELECT e.name FROM pg_available_extensions AS e)
     UNION SELECT 'Postgres synchronizes the slots of its replicas, so these scripts cannot check a replica for lost rows before promoting it'
     WHERE current_setting('sync_replication_slots', true) = 'on'
     UNION SELECT format('with Spock %s, these scripts cannot check a replica for lost rows before promoting it', extversion)
@@ -78,4 +80,6 @@ SELECT jsonb_build_object(
     UNION SELECT jsonb_build_object('text', text, 'is_blocking', false) FROM risks),
   'offset', to_char(now(), 'TZHTZM'),
   'needs', ('PostgreSQL ' || split_part(current_setting('server_version'), ' ', 1)) || ARRAY(
-    SELECT extname || ' ' || extversion FROM pg_extension WHERE extname <> 'plpgsql' ORDER BY extname))
+    SELECT extname || ' ' || extversion FROM pg_extension WHERE extname <> 'plpgsql' ORDER BY extname) || ARRAY(
+    SELECT DISTINCT 'the locale ' || locale FROM pg_database, unnest(ARRAY[datcollate, datctype]::text[]) AS locale
+    WHERE datname = current_database() AND locale NOT IN ('C', 'POSIX')))

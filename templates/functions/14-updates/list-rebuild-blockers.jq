@@ -1,7 +1,9 @@
 # Lists everything that could prevent adding a node to a database: problems in its spec, on its hosts, or
 # found by its instances. Reads the database, the API's list of hosts, and each instance's result of
 # SQL_FIND_REBUILD_BLOCKERS. $survivors is the number of the database's other nodes. $offset is the Control
-# Plane's UTC offset. $has_scripts is false if the Control Plane is older than 0.8.
+# Plane's UTC offset. $has_scripts is false if the Control Plane is older than 0.8. $cause says why there
+# is no result, if there is none. $missing_services is the output of list_missing_service_packages.
+include "closing-rule";
 include "slot-names";
 
 # Builds an entry for a problem that will make the copy of a node fail.
@@ -18,9 +20,16 @@ input as {$id, $spec} | input as $hosts | [input[].result] as $results | [$resul
   def find_version_blockers: ($spec | ., .nodes[] | .postgres_version | strings) as $version
     | $hosts[] | select(IN(.id; $spec.nodes[].host_ids[]) and .supported_pgedge_versions[0])
     | [.supported_pgedge_versions[]
-      | select(.spock_version == ($spec.spock_version // .spock_version)).postgres_version] as $offered
+      | select(.spock_version == $spec.spock_version).postgres_version] as $offered
     | select(IN($version; $offered[]) | not)
-    | blocking("\(.id) lacks PostgreSQL \($version) with Spock \($spec.spock_version): install exactly that, and restart its Control Plane");
+    | ($spec.spock_version | if . then "with Spock \(.)" else "without Spock" end) as $spock
+    | blocking("\(.id) lacks PostgreSQL \($version) \($spock): install exactly that, and restart its Control Plane");
+
+  def find_service_blockers: ($missing_services / "\n")[] | blocking("\(.): install that, and restart the Control Plane there");
+
+  def find_hba_file_problem: [$spec | list_nodes_with_own_hba_file] | select(. != [])
+    | {is_blocking: any(has_closing_rule), text: ("with hba_file in postgresql_conf, a new node cannot be closed to clients: "
+      + "remove that setting, or stop the applications and add --writes-paused")};
 
   def find_old_control_plane_risk: select($has_scripts == false)
     | risk("before 0.8, the Control Plane copies only the roles in database_users, and restores no partitioned table or row filter: upgrade it");
@@ -33,9 +42,10 @@ input as {$id, $spec} | input as $hosts | [input[].result] as $results | [$resul
       + "give all hosts one time zone, and run ALTER ROLE pgedge SET timezone to it on each node");
 
   def find_unchecked_schema_risk: select($survivors > 0 and $answers == [])
-    | risk("its schema could not be checked, because no instance answers queries from \($host)");
+    | risk("its schema could not be checked, because \($cause)");
 
-{blockers: ([find_name_blocker, find_version_blockers, find_old_control_plane_risk, find_time_zone_risk,
-  find_unchecked_schema_risk, $answers[].blockers[]]
-  | unique | sort_by(.is_blocking | not)), needs: ([$answers[].needs[]] | unique),
+{blockers: ([find_name_blocker, find_version_blockers, find_service_blockers, find_hba_file_problem,
+  find_old_control_plane_risk, find_time_zone_risk, find_unchecked_schema_risk, $answers[].blockers[]]
+  | unique | sort_by(.is_blocking | not)),
+  needs: ([$answers[].needs[], ($spec.services[]? | "\(.service_type) \(.version)")] | unique),
   is_unanswered: ($results != [] and $answers == [])}

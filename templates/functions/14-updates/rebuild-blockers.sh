@@ -5,7 +5,7 @@
 # host needs. See SQL_FIND_REBUILD_BLOCKERS. Instances that the update request adds or removes are not queried.
 get_node_copy_blockers() {
   local database_file="$1" request_file="$2" survivors="$3"
-  local database name instances='' has_scripts offset accepts_any_name
+  local database name instances='' has_scripts offset accepts_any_name answers cause missing_services
   database=$(jq -r .id "${database_file}") || return
   name=$(jq -r .spec.database_name "${database_file}") || return
   if ((survivors > 0)) && can_query_database "${database_file}"; then
@@ -16,12 +16,15 @@ get_node_copy_blockers() {
   has_scripts=$(api_query /v1/openapi.json 'any(.. | objects; has("post_init"))' 2>/dev/null) || has_scripts=null
   accepts_any_name=$(get_version_feature_flag accepts-any-database-name) || return
   offset=$(get_control_plane_utc_offset) || return
+  missing_services=$(list_missing_service_packages "${request_file}") || return
+  answers=$(ask_instances 30 "${database}" "${name}" "${instances}" result "${SQL_FIND_REBUILD_BLOCKERS}") || return
+  cause=$(explain_failed_query "${database}" "no instance answers queries from ${HOST}") || return
   {
     jq -c --arg id "${database}" '{$id, spec}' "${request_file}" || return
-    echo "${HOST_RECORDS}"
-    ask_instances 30 "${database}" "${name}" "${instances}" result "${SQL_FIND_REBUILD_BLOCKERS}"
+    echo "${HOST_RECORDS}" "${answers}"
   } | jq_list_rebuild_blockers -nc --argjson survivors "${survivors}" --argjson has_scripts "${has_scripts}" \
-    --arg offset "${offset}" --arg host "${HOST}" --argjson accepts_any_name "${accepts_any_name}"
+    --arg offset "${offset}" --arg cause "${cause}" --argjson accepts_any_name "${accepts_any_name}" \
+    --arg missing_services "${missing_services}"
 }
 
 # Warns about the first ten problems that could make the copy of a node fail. Reads the result of

@@ -7,6 +7,7 @@ get_version_feature_flag() {
   local behavior="$1"
   local version release first
   local -A since=(
+    ['backs-up-any-primary']=1.0
     ['accepts-any-database-name']=0.11 # the Control Plane lets Spock name the slots
   )
   version=$(api_query /v1/version -r '.version // "unknown"') \

@@ -126,7 +126,7 @@ delete_database_through_api() {
 
 # Keeps the deletion of a database from waiting for lost hosts. The Control Plane deletes each resource that etcd lists
 # for the database. So this cuts that list down to the network, the backup schedules, Patroni's keys in etcd, and the
-# monitors on hosts that are up. None of these is a directory, so no data is deleted.
+# monitors and services on hosts that are up. None of these is a directory, so no data is deleted.
 drop_lost_resources_from_etcd() {
   local database="$1"
   local healthy stored

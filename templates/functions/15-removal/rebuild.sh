@@ -85,6 +85,8 @@ dump_node_before_rebuild() {
   others=$(jq -r 'input.spec.nodes as $nodes | .[] | select(IN(.node_name; $nodes[].name)).id' \
     - "${directory}/removal.json" <<<"${primaries}")
   if [[ -z "${instance}" ]] || ! set_read_only "${database}" "${instance}" on; then
+    error=$(describe_rejection "${instance}" <"${SCRATCH}/output") || error=''
+    if [[ -n "${instance}" && -n "${error}" ]]; then die 75 "${error}" 'correct that cause, then run this script again'; fi
     die 75 "${database}:${node} has no primary that answers" 'start it, then run this script again'
   fi
   for other in ${others}; do

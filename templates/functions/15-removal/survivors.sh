@@ -91,7 +91,7 @@ require_comparable_survivors() {
   done
   if [[ -n "${unknown}" ]]; then
     die 78 "the surviving nodes of ${unknown//,/, } may have different rows, and replication will not repair that" \
-      "start the nodes that do not answer, then run this script again. To go on regardless, add --accept-divergence ${unknown}"
+      "start the nodes that are down, or correct the errors above, then run this script again. To go on regardless, add --accept-divergence ${unknown}"
   fi
 }
 

@@ -34,7 +34,7 @@ add | . as $db | (.nodes | length) as $nodes | [.instances[]? | select(.state.is
 | [(select($is_verdict) | rule("deleted"; "broken"; .run.is_from_backup and .instances != {}
       and all(.instances[]; .state | not) and any($health[]; .status == "broken"); "no instance is running";
     "only if it was deleted after the backup, run bash recover.sh --delete-database \(.id)")),
-  $health[], (select($is_verdict) | unfinished_work_rules)] as $basics
+  $health[], (select($is_verdict) | unfinished_work_rules, stale_report_rules)] as $basics
 | [select($is_verdict) | ([.instances[] | select(.state) | next_failure_rules($db)] | unique[]),
   failover_rules, etcd_member_rules,
   ($replicas[] | primary as $primary | select([replica_rules($primary)] == []) | replica_slot_rules($db; $primary)),
@@ -57,6 +57,7 @@ add | . as $db | (.nodes | length) as $nodes | [.instances[]? | select(.state.is
 | [select($is_comparable) | schema_rules($primaries)] as $schemas
 | [select($is_comparable and (any($schemas[]; is_fault) | not)) | row_rules($primaries; $notes)] as $rows
 | ($basics + $readiness + [saved_warning_rules($notes - [.accepted_notes[]?])] + $schemas + $rows) as $all
+| ($all + [select(any($all[]; is_fault)) | rejection_rules]) as $all
 | . + {
   findings: [statuses[][0] as $status | $all[] | select(.status == $status) | {rule, status, text, about}],
   status: first((statuses[] | select(IN(.[0]; $all[].status))[1]), "ok"),

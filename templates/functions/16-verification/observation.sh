@@ -39,7 +39,7 @@ gather_database_facts() {
 # `known` has the facts and results so far, from which jq_list_questions chooses the queries.
 run_verification_query_round() {
   local database="$1" database_name="$2" round="$3" known="$4"
-  local listing instances subject argument age sql
+  local listing instances subject argument age sql rejections
   local -a questions=()
   listing=$(jq_list_questions -nr --arg round "${round}" <<<"${known}") || return
   while read -r instances subject argument; do
@@ -73,7 +73,9 @@ run_verification_query_round() {
     esac
     questions+=("${instances}" "${subject}" "${sql}")
   done <<<"${listing}"
-  ask_instances 60 "${database}" "${database_name}" "${questions[@]}"
+  ask_instances 60 "${database}" "${database_name}" "${questions[@]}" || return
+  rejections=$(list_rejections "${database}") || return
+  if [[ -n "${rejections}" ]]; then jq -Rc '{(split(" ")[0]): {rejection: .}}' <<<"${rejections}"; fi
 }
 
 # Prints how the nodes differ in their replication metadata and their schemas. The complete data is left out, because it

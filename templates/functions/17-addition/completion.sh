@@ -15,6 +15,8 @@ complete_nodes() {
   local directory="${SHARED_SCRATCH}/databases/${database}"
   local node option
   if should_open_unchecked "${database}" "${nodes}"; then return 0; fi
+  # Without Spock, the node was restored from a physical backup, which has everything.
+  if ! is_spock_database "${directory}/database.json"; then return 0; fi
   if ! can_query_database "${directory}/database.json"; then
     option=$(get_open_node_option "${database}" "${nodes}")
     die 75 "cannot complete ${nodes//$'\n'/, } of database ${database}: Postgres accepts no query from ${HOST}, which has no instance of it" \
@@ -37,6 +39,7 @@ complete_node() {
   copy_custom_set_tables "${database}" "${node}"
   create_missing_objects "${database}" "${node}" subscription
   restore_sequences "${database}" "${node}"
+  restore_published_sequences "${database}" "${node}"
   refresh_materialized_views "${database}" "${node}"
   report_uncopied_data "${database}" "${node}"
   report_missing_objects "${database}" "${node}"
@@ -46,7 +49,8 @@ complete_node() {
 # argument `expected` is a regular expression for that state, such as `ready`.
 wait_for_initial_sync() {
   local database="$1" node="$2" expected="$3"
-  wait_for "${DEADLINE_API}" "the primaries of ${database}" 'check Patroni there, then run this script again' \
+  wait_for "${DEADLINE_API}" "the primaries of ${database}" \
+    'check the logs of Patroni and Postgres there. To open the node as it is, see Closed nodes in replacing-hosts.md' \
     "${expected}" probe_initial_sync "${database}" "${node}"
 }
 
@@ -54,10 +58,11 @@ wait_for_initial_sync() {
 # what is missing. Also saves all nodes' replication metadata to metadata-NODE.json.
 probe_initial_sync() {
   local database="$1" node="$2"
-  local metadata_file="${SCRATCH}/metadata-${node}.json"
+  local metadata_file="${SCRATCH}/metadata-${node}.json" rejections
   get_node_replication_metadata "${database}" "${SCRATCH}/completion.json" \
-    | add_saved_metadata "${database}" "${node}" >"${metadata_file}" \
-    && jq_describe_readiness -nr "${SCRATCH}/completion.json" "${metadata_file}"
+    | add_saved_metadata "${database}" "${node}" >"${metadata_file}" || return
+  rejections=$(list_rejections "${database}") || return
+  jq_describe_readiness -nr --arg rejections "${rejections}" "${SCRATCH}/completion.json" "${metadata_file}"
 }
 
 # Prints the result of a jq filter on metadata-NODE.json, where probe_initial_sync has saved the replication sets,
@@ -89,8 +94,8 @@ mark_node_as_rebuilt() {
 }
 
 # Creates the objects that a rebuilt node lacks, except those that need the operator's decision. The argument `kinds`
-# selects from: extension, set (a replication set), table (a table's membership in a set), subscription, view. A failed
-# statement causes only a warning, because verification will report whatever is still missing.
+# selects from: extension, set (a replication set), table (a table's membership in a set), subscription, published
+# sequence, view. A failed statement causes only a warning, because verification will report what is still missing.
 create_missing_objects() {
   local database="$1" node="$2" kinds="$3"
   local batches target sql
@@ -100,6 +105,7 @@ create_missing_objects() {
   while read -r target sql; do
     sql=$(jq -r . <<<"${sql}")
     # Change: psql SELECT spock.{repset_create,repset_alter,repset_add_table,repset_remove_table,sub_add_repset}(...) (as the rebuilt node had them)
+    # Change: psql SELECT {setval,spock.repset_add_seq}(...) (a sequence in a replication set: skips up to a million keys, on its subscribers too)
     # Change: psql {CREATE EXTENSION,REFRESH MATERIALIZED VIEW} ... (on the rebuilt node)
     run_sql_on_node "${database}" "${node}" "${target}" "${sql}" || warn_failed_statement "${database}" "${target}"
   done <<<"${batches}"
@@ -109,8 +115,8 @@ create_missing_objects() {
 warn_failed_statement() {
   local database="$1" node="$2"
   local error
-  error=$(grep -m 1 ERROR "${SCRATCH}/output") || error='no answer in time'
-  warn "a statement on ${database}:${node} failed: ${error}"
+  error=$(describe_rejection "${database}:${node}" <"${SCRATCH}/output") || error=''
+  warn "${error:-a statement on ${database}:${node} failed: no answer in time}"
 }
 
 # Fills the rebuilt node's tables that belong only to user-defined replication sets. The Control Plane leaves those
@@ -195,13 +201,14 @@ restart_table_copies() {
 # Waits until the node `subscriber` has caught up with the node `provider`, or exits.
 wait_for_subscriber() {
   local database="$1" node="$2" subscriber="$3" provider="$4"
-  local name from to restart
+  local name from to rejection restart
   name=$(jq -r .spec.database_name "${SCRATCH}/completion.json")
   from=$(read_node_metadata "${node}" ".metadata[\"${provider}\"].instance")
   to=$(read_node_metadata "${node}" ".metadata[\"${subscriber}\"].instance")
   if ! catch_up "${database}" "${name}" "${provider}" "${from}" "${to}"; then
+    rejection=$(list_rejections "${database}")
     restart=$(describe_how_to_restart_instance "${to}")
-    die 75 "${database}:${subscriber} does not catch up with ${provider}" \
+    die 75 "${database}:${subscriber} does not catch up with ${provider}${rejection:+, because ${rejection}}" \
       "check the Postgres log of ${to}. If it shows no error, the connection may be dead: ${restart}. Then run this script again"
   fi
 }
@@ -221,6 +228,16 @@ restore_sequences() {
   done <<<"${sequences}"
 }
 
+# Advances the sequences that Spock replicates, and puts them back into the replication sets of the rebuilt node.
+restore_published_sequences() {
+  local database="$1" node="$2"
+  if ! is_true 'any(.metadata, .saved_metadata | .[].sequences[]?; .sets[0])' "${SCRATCH}/metadata-${node}.json"; then
+    return 0
+  fi
+  wait_for_initial_sync "${database}" "${node}" ready # reads the current positions of the sequences
+  create_missing_objects "${database}" "${node}" 'published sequence'
+}
+
 refresh_materialized_views() {
   local database="$1" node="$2"
   if is_true '.metadata[.rebuilt].views | all(.is_populated)' "${SCRATCH}/metadata-${node}.json"; then
@@ -230,11 +247,12 @@ refresh_materialized_views() {
   create_missing_objects "${database}" "${node}" view
 }
 
-# Warns about data that Spock could not copy from any other node: large objects, and the rows of unreplicated tables.
+# Warns about what the rebuilt node lacks and no other node can give it, such as large objects or Spock's options.
 report_uncopied_data() {
   local database="$1" node="$2"
   local findings kind text
-  findings=$(jq_describe_uncopied_data -r "${SCRATCH}/metadata-${node}.json")
+  findings=$(jq_describe_uncopied_data -r "${SCRATCH}/metadata-${node}.json" \
+    && jq_describe_lost_spock_state -r "${SCRATCH}/metadata-${node}.json")
   if [[ -z "${findings}" ]]; then return 0; fi
   while read -r kind text; do
     warn "database ${database}: ${text}"

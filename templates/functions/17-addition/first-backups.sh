@@ -49,10 +49,12 @@ start_first_backup() {
 warn_if_replica_sorts_first() {
   local database="$1" node="$2"
   local directory="${SHARED_SCRATCH}/databases/${database}"
-  local replica
+  local replica is_fixed
   replica=$(jq -r --arg node "${node}" '.instances | map(select(.node_name == $node)) | min_by(.id)
     | select(.postgres.role == "replica").id' "${directory}/status.json")
   if [[ -z "${replica}" ]]; then return 0; fi
+  is_fixed=$(get_version_feature_flag backs-up-any-primary)
+  if [[ "${is_fixed}" == 'true' ]]; then return 0; fi
   warn "Control Plane 0.10 backs up ${node} only while ${replica} is its primary. If it refuses, send \
 {\"candidate_instance_id\": \"${replica}\"} to POST /v1/databases/${database}/nodes/${node}/switchover"
 }

@@ -14,8 +14,10 @@ set_temporary_column_lists() {
 # Keeps generated columns out of the copy of a node. If that fails, prints a warning and continues.
 omit_generated_columns() {
   local database="$1" sources="$2"
-  set_temporary_column_lists "${database}" "${sources}" \
-    || warn "could not leave out the generated columns of database ${database}, so copying a node may fail: plan-recovery/log says why"
+  local cause
+  if set_temporary_column_lists "${database}" "${sources}"; then return 0; fi
+  cause=$(explain_failed_query "${database}")
+  warn "could not leave out the generated columns of database ${database}, so copying a node may fail: ${cause}"
 }
 
 # Removes the temporary column lists that kept generated columns out of a node's copy. Exits on failure, because a
@@ -23,8 +25,9 @@ omit_generated_columns() {
 # all of the copied `nodes`, which are then opened without checks.
 remove_temporary_column_lists() {
   local database="$1" nodes="${2:-}"
-  local problem="could not remove the temporary column lists of database ${database}: plan-recovery/log says why"
+  local problem="could not remove the temporary column lists of database ${database}: "
   if set_temporary_column_lists "${database}" '[]'; then return 0; fi
+  problem+=$(explain_failed_query "${database}")
   if ! should_open_unchecked "${database}" "${nodes}"; then
     die 75 "${problem}" 'check that each of its nodes has a primary, then run this script again'
   fi

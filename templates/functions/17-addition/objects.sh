@@ -19,11 +19,13 @@ add_schema_objects() {
 # Prints a line of JSON for each schema object, setting or grant that is missing or different on the copy.
 compare_schema_objects() {
   local database="$1" node="$2"
-  local name
+  local name cause
   name=$(jq -r .spec.database_name "${SCRATCH}/completion.json")
-  read_node_metadata "${node}" .metadata | add_schema_objects "${database}" "${name}" \
-    | add_saved_metadata "${database}" "${node}" | jq_compare_objects -c \
-    || die 75 "could not compare ${database}:${node} with the node that it was copied from" 'run this script again'
+  if ! read_node_metadata "${node}" .metadata | add_schema_objects "${database}" "${name}" \
+    | add_saved_metadata "${database}" "${node}" | jq_compare_objects -c; then
+    cause=$(explain_failed_query "${database}")
+    die 75 "could not compare ${database}:${node} with the node that it was copied from: ${cause}" 'run this script again'
+  fi
 }
 
 # Succeeds if the node was copied from another node that still exists, rather than restored from a backup.
@@ -69,7 +71,7 @@ save_node_metadata() {
   local database="$1"
   local database_file="${SCRATCH}/metadata-database.json" name metadata drift saved_metadata
   get_database "${database}" >"${database_file}" || return
-  can_query_database "${database_file}" || return 0
+  if ! is_spock_database "${database_file}" || ! can_query_database "${database_file}"; then return 0; fi
   name=$(jq -r .spec.database_name "${database_file}") || return
   metadata=$(get_node_replication_metadata "${database}" "${database_file}" \
     | add_schema_objects "${database}" "${name}" \

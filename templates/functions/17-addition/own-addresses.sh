@@ -4,15 +4,16 @@
 
 update_spock_local_dsns() {
   local database="$1"
-  local database_file="${SCRATCH}/addressed.json" name nodes node instances
+  local database_file="${SCRATCH}/addressed.json" name nodes node instances cause
   get_database "${database}" >"${database_file}" || die_database_unreadable "${database}"
-  if ! can_query_database "${database_file}"; then return 0; fi
+  if ! is_spock_database "${database_file}" || ! can_query_database "${database_file}"; then return 0; fi
   name=$(jq -r .spec.database_name "${database_file}")
   nodes=$(jq -r '[.instances[]?.node_name] | unique[]' "${database_file}")
   for node in ${nodes}; do
     instances=$(jq -r --arg node "${node}" '.instances[] | select(.node_name == $node).id' "${database_file}")
     if ! update_spock_local_dsn "${database}" "${name}" "${instances}"; then
-      warn "could not update Spock's address of node ${node} in database ${database}: plan-recovery/log says why"
+      cause=$(explain_failed_query "${database}")
+      warn "could not update Spock's address of node ${node} in database ${database}: ${cause}"
     fi
   done
 }

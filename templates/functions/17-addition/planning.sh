@@ -184,6 +184,9 @@ require_valid_host_addition() {
   if [[ ! -s "${directory}/addition.json" ]]; then return 0; fi
   require_valid_update "${database}" "${directory}/addition.json" '' 'run recover.sh --replace'
   if ! has_nodes_to_copy "${database}"; then return 0; fi
+  # The services are added only when the new node is opened, which must not fail after hours of copying.
+  write_update_request "${database}" opening
+  require_service_packages "${database}" "${directory}/opening.json"
   require_source_node "${database}" "${directory}/addition.json"
   require_copyable_database "${database}" "${directory}/addition.json" 'The other databases do not wait for this one'
 }

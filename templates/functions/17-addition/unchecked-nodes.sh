@@ -23,9 +23,10 @@ get_open_node_option() {
 record_unchecked_nodes() {
   local database="$1" nodes="$2"
   local verdict node state
+  get_database "${database}" >"${SCRATCH}/completion.json" || die_database_unreadable "${database}"
+  if ! is_spock_database "${SCRATCH}/completion.json"; then return 0; fi
   verdict=$(get_comparison_result "${database}" | jq_request_total_comparison -c --arg nodes "${nodes}")
   save_comparison_result "${database}" "${verdict}"
-  get_database "${database}" >"${SCRATCH}/completion.json" || die_database_unreadable "${database}"
   for node in ${nodes}; do
     if state=$(probe_initial_sync "${database}" "${node}") && [[ "${state}" =~ ^(ready|copying) ]]; then
       mark_node_as_rebuilt "${database}" "${node}" '.*'

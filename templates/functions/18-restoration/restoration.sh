@@ -18,7 +18,7 @@ plan_database_restores() {
 plan_database_restore() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"
-  local candidates node host
+  local candidates node is_exposed host
   mkdir -p -- "${directory}"
   etcdctl_timed get --print-value-only "plan-recovery/restore/${database}" >"${directory}/order.json" \
     || die_database_unreadable "${database}"
@@ -35,6 +35,12 @@ plan_database_restore() {
   if [[ ! -s "${directory}/creation.json" ]]; then
     warn "database ${database} is restored once a host of its node ${node} has joined. To restore another node, add \
 --database ${database} --source-node NODE: ${candidates//,/ or }"
+    return 0
+  fi
+  is_exposed=$(jq_has_ineffective_closing_rule "${directory}/creation.json")
+  if [[ "${is_exposed}" == 'true' ]]; then
+    die 78 "database ${database} has hba_file in its postgresql_conf, so it cannot be closed to clients while it is restored" \
+      'stop its applications, then add --writes-paused'
   elif [[ ! -e "${directory}/database.json" ]]; then
     host=$(jq -r '.spec.nodes[0].host_ids[0]' "${directory}/creation.json")
     require_old_data_moved_aside "${database}" "${host}"
@@ -46,7 +52,7 @@ plan_restore_attempts() {
   local database="$1" node="$2"
   local directory="${SHARED_SCRATCH}/databases/${database}"
   local unreachable problem
-  jq_choose_versions -nc "${directory}/order.json" - <<<"${HOST_RECORDS}" >"${directory}/revised.json"
+  jq_choose_versions -nc --arg node "${node}" "${directory}/order.json" - <<<"${HOST_RECORDS}" >"${directory}/revised.json"
   problem=$(jq -r '.problem // empty' "${directory}/revised.json")
   if [[ -n "${problem}" ]]; then
     die 78 "database ${database} cannot be restored: ${problem}" \
@@ -81,6 +87,19 @@ add_post_init_script() {
   # Change: psql COPY ... TO PROGRAM ... (a post_init script in the spec, which starts psql for those statements)
   jq -c --arg settings "${settings}" --arg script "${SQL_RUN_IN_DATABASE}" '.spec.scripts.post_init = [$settings, $script]' \
     "${request_file}"
+}
+
+# Tells the operator if a database that had no Spock gets it in the restore. The Control Plane installs Spock in every
+# database that it creates on a host whose default version has Spock, and never removes it.
+announce_added_spock() {
+  local database="$1"
+  local directory="${SHARED_SCRATCH}/databases/${database}"
+  if ! is_true -n '(input.request.spec.spock_version | not) and input.spec.spock_version' \
+    "${directory}"/{order,creation}.json; then
+    return 0
+  fi
+  announce_planned_effect "${database}" gains-spock 'had no Spock, and GETS IT, because its host has Spock installed'
+  add_irreversible_effect "installing Spock in database ${database}"
 }
 
 describe_database_restore() {

@@ -48,8 +48,8 @@ get_node_rebuild_blockers() {
 }
 
 # Warns if spock.failover_slots_database is not set, because a failover may then skip a primary's last commits. The
-# Control Plane does not set this parameter. Setting it needs a restart of Postgres, so it is best done before an
-# incident. The parameter matters only for a node that has both replicas and subscribers.
+# Control Plane sets this parameter only from 1.0, and only for Postgres 16.16, 17.12, 18.7 or later. Setting it needs a
+# restart, so it is best done before an incident. It matters only for a node that has both replicas and subscribers.
 warn_of_unsafe_failover() {
   local database="$1" database_file="$2"
   local name instances answers lacking

@@ -35,7 +35,7 @@ wait_until_metadata_is_saved() { wait "${METADATA_JOB}" || warn 'could not save 
 # Saves the replication sets and sequences of the databases to etcd. The order is random, so that every database gets
 # its turn even if one backup does not have time for all of them.
 save_metadata_of_databases() {
-  local databases database deadline
+  local databases database deadline cause
   deadline=$(get_deadline "${DEADLINE_FRESH}")
   if ! databases=$(list_databases_to_record | sort -R); then
     warn "could not list the databases, so this backup has their replication sets and sequences as of the previous backup"
@@ -44,7 +44,8 @@ save_metadata_of_databases() {
   for database in ${databases}; do
     is_before_deadline "${deadline}" || break
     if ! save_node_metadata "${database}"; then
-      warn "could not record the replication sets and sequences of database ${database}: plan-recovery/log says why"
+      cause=$(explain_failed_query "${database}")
+      warn "could not record the replication sets and sequences of database ${database}: ${cause}"
     fi
   done
 }

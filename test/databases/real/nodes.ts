@@ -328,7 +328,7 @@ export async function startNodes(...nodes: readonly Instance[]) {
       if (/^answer .* true$/mu.test(stdout)) failures.push(stderr);
       if (!hasSpock && query.includes('sync_event() -'))
         deliver(instance as Instance, stdout.split('\n', 1).join());
-      return [200, stdout];
+      return stderr === '' ? [200, stdout] : [207, `${stderr}\0${stdout}`];
     } catch (error) {
       const { stderr } = error as { stderr: string };
       const isStopped = stderr.includes('due to administrator command');
@@ -382,6 +382,7 @@ export async function startNodes(...nodes: readonly Instance[]) {
   return {
     ...host,
     runScript: host.run,
+    callDespiteRejections: host.call,
     call,
     verify,
     verifyWith,

@@ -7,7 +7,7 @@
 # answer is corrected by a later call, or by the next database update.
 update_subscription_addresses() {
   local database="$1"
-  local database_file="${SCRATCH}/repointed.json" name primaries primary moves sql is_corrected
+  local database_file="${SCRATCH}/repointed.json" name primaries primary moves sql is_corrected cause
   if ! has_any_address_changed || ! get_database "${database}" >"${database_file}"; then return 0; fi
   name=$(jq -r .spec.database_name "${database_file}")
   primaries=$(get_node_replication_metadata "${database}" "${database_file}" | jq -r '.[].instance')
@@ -17,7 +17,8 @@ update_subscription_addresses() {
     # Change: psql COPY ... TO pg_service.conf (with the new addresses; the previous version is kept)
     is_corrected=$(ask_instance "${database}" "${primary}" "${name}" "${sql}") || is_corrected='false'
     if [[ "${is_corrected}" != 'true' ]]; then
-      warn "could not write the new addresses to the pg_service.conf of ${primary}: plan-recovery/log says why"
+      cause=$(explain_failed_query "${database}")
+      warn "could not write the new addresses to the pg_service.conf of ${primary}: ${cause}"
     fi
   done
 }
