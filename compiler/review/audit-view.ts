@@ -200,7 +200,12 @@ function describeScriptKinds({ kinds }: CodePart) {
 
 /** Lists the shared code for the audit: the runtime, and each folder of functions. Each has a link and a line count. */
 function listSharedCodeForAudit({ unheaded, modules }: CodePart) {
-  const linkTo = (piece?: Piece) => `${piece?.path}#${piece?.name}`;
+  const linkTo = (piece: Piece) => `${piece.path}#${piece.name}`;
+  // Only functions have anchors. A variable, such as an SQL statement, has a name in upper case.
+  const linkToFirst = (pieces: readonly Piece[]) => {
+    const first = pieces.find(({ name }) => name === name.toLowerCase());
+    return first === undefined ? `${pieces[0]?.path}` : linkTo(first);
+  };
   return [
     ...unheaded.map((piece) => ({
       title: `The ${piece.name}`,
@@ -210,7 +215,7 @@ function listSharedCodeForAudit({ unheaded, modules }: CodePart) {
     })),
     ...modules.map(({ number, title, functions, lines, fingerprint }) => ({
       title: `${number}. ${title}`,
-      link: linkTo(functions[0]),
+      link: linkToFirst(functions),
       lines,
       fingerprint,
     })),
