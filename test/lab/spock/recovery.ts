@@ -360,28 +360,31 @@ async function deployAndJudge(
   }
 }
 
-/** The lab makes the nodes equal, the operator deletes the notes as the table says, and the verdict must then be `ok`. */
+/** The lab makes the nodes equal, the operator closes the warnings as the table says, and the verdict must then be `ok`. */
 async function repair(
   incident: Incident,
   database: Database,
   survivor: string,
   { verdicts }: Result,
 ): Promise<void> {
-  const { cluster, commands, record, type } = incident;
+  const { cluster, record } = incident;
   const last = verdicts.findLast((verdict) => verdict.database === database.id);
   if (last?.status === 'ok' && last.agrees) return;
   if (last?.findings.some((finding) => !finding.includes('acknowledged rows')) === true) {
     await record('The lab makes the nodes equal.');
     await makeNodesEqual(cluster, database);
   }
-  const table = findTable(commands.at(-1)?.output ?? '').join('\n');
-  for (const [, path] of table.matchAll(/delete (\/[\w./-]*\w)/gu))
-    await type(survivor, `rm -r ${path}`);
   let { output } = await incident.attempt(survivor, 'bash recover.sh --yes');
   // If no node was complete, equal rows prove nothing. Whoever has corrected them has to say so.
   const approval = output.match(/--approve \w+(?= +leave )/gu)?.at(-1);
   if (approval !== undefined && !output.includes('the nodes differ'))
     ({ output } = await incident.attempt(survivor, `bash recover.sh --yes ${approval}`));
+  const acceptance = new RegExp(`Only if ${database.id} is to stay .* (--accept \\w+)`, 'u');
+  const [, accept] = acceptance.exec(output) ?? [];
+  if (accept !== undefined && output.includes('close them with --accept')) {
+    await incident.attempt(survivor, `bash recover.sh --yes ${accept}`);
+    ({ output } = await incident.attempt(survivor, 'bash recover.sh --yes'));
+  }
   const verdict = compareVerdicts(database.id, output, await examineDatabase(cluster, database));
   verdicts.push(verdict);
   for (const line of verdict.lines) await record(line);
