@@ -187,6 +187,10 @@ const fixes: readonly (readonly [RegExp, Remedy])[] = [
     (situation, host) => retryWithOption(situation, '--recovery-host', host),
   ],
   [
+    /Fix: add --recovery-host HOST\. To learn which host/u,
+    (situation) => retryWithOption(situation, '--recovery-host', situation.notes.recoveryHost),
+  ],
+  [
     /no stack file to deploy\nFix: copy it to (.*), then run/u,
     (situation, path) => {
       changeWorld(`write_stack_file "$WORLD/disk/${situation.step.host}${path}"`);

@@ -10,7 +10,6 @@ import {
   stackFile,
   stackFileOf,
 } from '../cluster.ts';
-import { findTable } from '../database-table.ts';
 import { rootOf, run } from '../machines.ts';
 import { type Bundle, carry, compileHealthyBundle, readRecoveryLog } from '../operator.ts';
 import type { Stage } from '../stage.ts';
