@@ -19,9 +19,11 @@ const promotion = z.strictObject({
     .nullable()
     .describe('The revision at which the data had missed no failover.'),
   runningHosts: hosts.describe('A primary on one of these hosts stays the primary.'),
-  lostHosts: hosts.describe(
-    'A replica that has caught up need not wait for the instances on these hosts.',
-  ),
+  lostHosts: hosts.describe('The instances on these hosts are quarantined, or their nodes held.'),
+  mayFailOver: z
+    .boolean()
+    .optional()
+    .describe('Whether a replica that has caught up need not wait for the lost hosts.'),
 });
 
 const server = z.strictObject({

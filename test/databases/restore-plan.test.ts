@@ -118,6 +118,7 @@ test('the usual recovery restores its own data, and promotes a replica that has 
     currentRevision: 40,
     runningHosts: ['a'],
     lostHosts: ['b', 'c'],
+    mayFailOver: true,
   });
   expect(steps.join(' ')).toBe(
     'save-snapshot stage-data force-new-cluster stop-service swap-data hold-promotions start-service',
@@ -181,6 +182,7 @@ test.each<[string, Partial<Facts>, string | null]>([
   });
 });
 
+const twoServers = { servers: [running('a', { voters: ['a', 'b'] }), absent('b')] };
 const onClient = (state: Facts['clients'][number]['state']) => ({
   ...withNode('x', 'a'),
   clients: [{ id: 'x', state }],
@@ -189,6 +191,13 @@ const onClient = (state: Facts['clients'][number]['state']) => ({
 test.each<[string, Partial<Facts>, string]>([
   ['its primary has survived', withNode('a', 'b'), 'keeps-primary'],
   ['a partition is possible', { ...withNode('a', 'b'), options: {} }, 'is-held'],
+  ['the absent servers were no majority', { ...twoServers, options: {} }, 'is-held'],
+  ['the operator also rules out a partition', twoServers, 'is-promoted-if-caught-up'],
+  [
+    'they were no majority, and its primary is on a client host that is off',
+    { ...twoServers, ...onClient('silent'), options: {} },
+    'is-held',
+  ],
   ['its primary is given up', { options: {}, decisions: { b: 'replace' } }, 'is-promoted'],
   ['all of its hosts are off', withNode('b', 'c'), 'waits'],
   ['its primary is on a running client host', onClient('running'), 'keeps-primary'],

@@ -57,6 +57,10 @@ const rebuild = option(
   '--rebuild DB=NODE,...',
   'dump this node to a file, drop it, and copy it again from the most complete node',
 );
+const holdPromotions = option(
+  '--hold-promotions',
+  'compare the instances of every node before any is promoted, even if a partition is ruled out',
+);
 const recoveryHost = option(
   '--recovery-host HOST',
   'the server on which quorum was restored; not needed if the inventory names it',
@@ -108,10 +112,7 @@ const restoreOptions = [
     '--no-partition',
     'confirm that the absent servers did not keep running without this host, so nodes with replicas need not wait for them',
   ),
-  option(
-    '--hold-promotions',
-    'compare the instances of every node before any is promoted, even if a partition is ruled out',
-  ),
+  holdPromotions,
   also,
   retire,
 ];
@@ -164,7 +165,7 @@ export function listOptionsByScript({
     'new-address': [step, host],
     restore: [changes],
     rewrite: [changes],
-    start: [also, ...(swarm ? [forceNewCluster] : []), changes],
+    start: [also, holdPromotions, ...(swarm ? [forceNewCluster] : []), changes],
     remove: [
       option('--target HOST', 'the host to remove'),
       also,
@@ -302,6 +303,7 @@ export function listOptionsByScript({
         'promote these databases without waiting for absent instances, or promote these instances',
       ),
       also,
+      holdPromotions,
       option(
         '--finish-only',
         'only let the other nodes subscribe to nodes that are already promoted; lift no hold',

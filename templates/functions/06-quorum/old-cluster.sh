@@ -25,3 +25,15 @@ select_servers_in_state() {
   local state="$1"
   sed -n "s/ ${state}\$//p" | paste -sd ' '
 }
+
+# Prints the revision at which the restore plan takes this host's etcd data to be current, or nothing if it does not.
+get_trusted_revision() { get_restore_plan_field .promotion.currentRevision; }
+
+# Succeeds if the restore plan treats this host's etcd data as current, although the old cluster has gone on without it.
+# The evidence is the file plan-recovery/leader-seen. It counts only until this host's revision has risen.
+has_seen_old_cluster_leader() {
+  local revision
+  if [[ ! -e plan-recovery/leader-seen ]]; then return 1; fi
+  revision=$(get_trusted_revision) || abort
+  [[ -n "${revision}" ]] && ((revision <= $(<plan-recovery/leader-seen)))
+}

@@ -22,5 +22,5 @@ list_promotion_keys() {
 
 run_promote_script() {
   run_bundle_script databases/promote.sh --host "${HOST}" --recovery-host "${RECOVERY_HOST}" "$@" \
-    ${OPTIONS[--also]:+--also "${OPTIONS[--also]}"} </dev/null >&3
+    ${OPTIONS[--also]:+--also "${OPTIONS[--also]}"} ${OPTIONS['--hold-promotions']:+--hold-promotions} </dev/null >&3
 }

@@ -11,8 +11,9 @@
 #   hold-all         every node with replicas
 #   keep-primaries   the same, except where the restore plan lists the primary's host as still running
 block_unsafe_promotions() {
-  local nodes node leader_host lost_hosts="${RESTORE[lostHosts]:-}"
+  local nodes node leader_host fenced_hosts='' lost_hosts="${RESTORE[lostHosts]:-}"
   lost_hosts="${lost_hosts// /,}"
+  if [[ -n "${RESTORE[mayFailOver]:-}" ]]; then fenced_hosts="${lost_hosts}"; fi
   nodes=$(get_nodes_with_replicas)
   if [[ -z "${nodes}" ]]; then return 0; fi
   if ! has_recovery_file nodes; then record_restored_leaders <<<"${nodes}"; fi
@@ -22,8 +23,8 @@ block_unsafe_promotions() {
       block_node_promotion "${node}" ''
     elif is_listed "${leader_host:-none}" "${RESTORE[runningHosts]}"; then
       quarantine_lost_replicas "${node}" "${lost_hosts}"
-    elif is_true '.leader != "plan-recovery-hold"' <<<"${node}"; then
-      block_node_promotion "${node}" "${lost_hosts}"
+    else
+      block_node_promotion "${node}" "${fenced_hosts}"
     fi </dev/null
   done <<<"${nodes}"
 }
@@ -39,13 +40,13 @@ record_restored_leaders() {
 # Holds a node: blocks every promotion in it, by setting its Patroni leader key to a member that does not exist. Also
 # records which hosts are fenced, so that an up-to-date replica can later be promoted without waiting for those hosts.
 # If Patroni is paused, no host is recorded as fenced. A paused Patroni does not demote its primary, so only the
-# operator can confirm that the primary is gone.
+# operator can confirm that the primary is gone. A node that is held already never gains a fenced host, because the
+# reason for its earlier hold still applies.
 block_node_promotion() {
   local node="$1" fenced_hosts="$2"
   local scope record
   scope=$(jq -r .scope <<<"${node}")
-  record=$(jq -c --arg hosts "${fenced_hosts}" \
-    'if .is_paused then {fenced: [], was_paused: true} else {fenced: ($hosts / ",")} end' <<<"${node}")
+  record=$(jq_record_hold -c --arg hosts "${fenced_hosts}" <<<"${node}")
   write_promotion_hold_file "${scope}"
   # Also delete Patroni's member keys, which were restored with etcd and may be stale. A running Patroni writes its key
   # again, so from then on the member keys show which instances are really running.
@@ -59,17 +60,9 @@ del --prefix /patroni/${scope}/members/
 
 
 END
+  # Rarely: the node's primary was trusted earlier, and a replica was quarantined as a precaution
+  lift_precautionary_quarantines "${node}"
   info "Holding ${scope}: it has no primary until its instances have been compared. Its running instances still serve reads"
-}
-
-# Clears a hold's list of fenced hosts, so that the promotion waits for the instances on those hosts after all. Call
-# this if the old cluster is or may be running, because those instances may then have newer commits.
-make_hold_wait_for_fenced_hosts() {
-  local scope="$1" decision="$2"
-  local record
-  record=$(jq -c 'select(.fenced != []) | {fenced: [], was_paused}' <<<"${decision}")
-  # Change: etcdctl put plan-recovery/holds/<node> ...
-  if [[ -n "${record}" ]]; then run etcdctl_timed put "plan-recovery/holds/${scope}" "${record}"; fi
 }
 
 # Records in a local file that a node is held, so that triage.sh and watch.sh can report the hold even without etcd.

@@ -54,7 +54,7 @@ promote_held_nodes_when_ready() {
           old_cluster=$(jq -r .old_cluster.serving <<<"${decision}")
           if [[ -n "${old_cluster}" ]]; then record_event split-brain hosts="${old_cluster}"; fi
           # Rarely: the old cluster is running
-          make_hold_wait_for_fenced_hosts "${scope}" "${decision}"
+          make_holds_wait_for_fenced_hosts
           HELD_NODES+=("${scope}")
           ;;
         *) HELD_NODES+=("${scope}") ;;
@@ -87,6 +87,7 @@ decide_held_node_promotion() {
     echo '{"outcome":"lifted"}'
     return
   fi
+  if [[ "${IS_IN_DOUBT:-}" == 'yes' ]]; then node=$(jq -c '.fenced = []' <<<"${node}"); fi
   # The two stages of this pipeline run at the same time, so looking for the old cluster does not delay a promotion.
   answers=$(describe_old_cluster | {
     query_held_node_instances "${scope%%:*}" "${node}" </dev/null

@@ -50,6 +50,24 @@ quarantine_lost_replicas() {
   for instance in ${instances}; do quarantine_instance "${instance}" "${record}"; done
 }
 
+# Ends the quarantines that quarantine_lost_replicas has made in a node, which is now held. No instance of a held node is
+# rewound. A replica that took over elsewhere must be compared with the others, and its quarantine would set it aside.
+lift_precautionary_quarantines() {
+  local node="$1"
+  local instances instance
+  instances=$(jq -r '.instances[] | select(.quarantine | . and .position == null and (.is_diverged | not)).id' <<<"${node}")
+  for instance in ${instances}; do end_quarantine "${instance}"; done
+}
+
+# Gives an instance its etcd role back, so that its Patroni can start.
+end_quarantine() {
+  local instance="$1"
+  # Change: etcdctl user grant-role instance-<instance> ...
+  run etcdctl_timed user grant-role "instance-${instance}" "instance-${instance}"
+  # Change: etcdctl del plan-recovery/quarantine/<instance>
+  run etcdctl_timed del "plan-recovery/quarantine/${instance}"
+}
+
 # Quarantines an instance that is running, and restarts it. Revoking the role is not enough, because a running Patroni
 # keeps the etcd watch that it has already opened.
 quarantine_running_instance() {
@@ -93,10 +111,7 @@ for good, create the empty directory. Then run bash recover.sh again"
     if ! is_listed "instance-${id}" "${roles}"; then verdict=$(probe_diverged_commits "${instance}" "${directory}"); fi
     # Rarely: an instance has commits that its new primary lacks
     if [[ "${verdict}" != 'none' ]]; then move_diverged_pgdata_aside "${database}" "${id}" "${directory}" "${verdict}"; fi
-    # Change: etcdctl user grant-role instance-<instance> ...
-    run etcdctl_timed user grant-role "instance-${id}" "instance-${id}"
-    # Change: etcdctl del plan-recovery/quarantine/<instance>
-    run etcdctl_timed del "plan-recovery/quarantine/${id}"
+    end_quarantine "${id}"
     info "${id} may rejoin ${database}"
   done
 }

@@ -18,8 +18,9 @@ def forecast_node($facts; $promotion; $running; $destroyed):
     elif $promotion.rule == "keep-primaries" and IN($primary; $up[]) then keep($primary)
     elif $isPaused then {kind: "is-paused"}
     elif $awaited == [] then promote("is-promoted")
-    elif $leader != "plan-recovery-hold" and $awaited - $promotion.lostHosts == [] then
-      promote("is-promoted-if-caught-up")
+    elif $awaited - $promotion.lostHosts == [] then
+      if $promotion.mayFailOver and $leader != "plan-recovery-hold" then promote("is-promoted-if-caught-up")
+      else {kind: "is-held", hosts: ($awaited | unique_names)} end
     # All the hosts that the node waits for are client hosts. Their Postgres may still be running, because a
     # loss of quorum is enough to make their Control Plane exit.
     elif $awaited - [$facts.servers[].id] == $awaited then

@@ -52,13 +52,13 @@ probe_surviving_server() {
 }
 
 # Exits unless the other servers still have no leader and no majority, and none has newer data. A fenced host may have
-# come back since phase 1. If a server has a leader, the calling phase saves that evidence of a partition to disk.
+# come back since phase 1. If they have a leader, or are about to elect one, the calling phase saves that evidence.
 # The argument is the connection timeout, usually 0.3 s to keep the outage short. It is omitted just before other hosts
 # can reach the restored data. The default timeout is longer, so TCP has time to resend a lost packet.
 require_no_other_cluster() {
   local seconds="${1:-}" revision
   assess_quorum_of_servers "${OTHER_SERVERS[*]}" "${seconds}"
-  if [[ "${QUORUM_VERDICT}" == 'kept' ]]; then echo "${RESTORE[currentRevision]:-}" >"${SCRATCH}/leader-seen"; fi
+  if is_one_of "${QUORUM_VERDICT}" kept electable; then get_trusted_revision >"${SCRATCH}/leader-seen"; fi
   require_no_etcd_leader
   require_no_majority 'power them off and run this script again, or return to the old cluster with rollback.sh'
   if has_started_restored_cluster; then return 0; fi
@@ -68,13 +68,6 @@ require_no_other_cluster() {
     die 78 'the old cluster has had a leader since phase 1, so a replica may have taken over there' \
       "run ${PREPARE_SCRIPT} again; it keeps the work done so far"
   fi
-}
-
-# Succeeds if the restore plan treats this host's etcd data as current, although the old cluster has gone on without it.
-# The evidence is the file plan-recovery/leader-seen. It counts only until this host's revision has risen.
-has_seen_old_cluster_leader() {
-  [[ -n "${RESTORE[currentRevision]:-}" && -e plan-recovery/leader-seen ]] \
-    && ((RESTORE[currentRevision] <= $(<plan-recovery/leader-seen)))
 }
 
 # Exits unless the previous script has finished, and the restored data is still in place.

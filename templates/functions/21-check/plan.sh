@@ -21,7 +21,7 @@ explain_why_nodes_are_held() {
     [requested]='you have asked this recovery to hold promotions'
     [unread]="the check could not read the revision of ${HOST}"
     [restarted]="etcd on ${HOST} has stopped or restarted since it lost quorum, or was too slow to answer"
-    ['leader-seen']="another server was seen with a leader while ${HOST} had none"
+    ['leader-seen']="another server was seen with a leader, or about to elect one, while ${HOST} had none"
   )
   reason=$(jq -r '.promotion.reason | values' "${file}")
   if [[ "${reason}" == 'partition' ]]; then

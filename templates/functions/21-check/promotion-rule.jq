@@ -53,13 +53,17 @@ def reason_to_hold:
 
 # Returns the promotion rule. `hold-all` holds every node with replicas. `keep-primaries` has two lists:
 #   runningHosts   a primary on one of these hosts stays the primary
-#   lostHosts      a replica that has caught up can be promoted without waiting for these hosts
+#   lostHosts      the instances on these hosts are quarantined, or their nodes are held
+# With `mayFailOver`, a replica that has caught up is promoted without waiting for the lost hosts. That takes
+# --no-partition even if the absent servers were too few to elect a leader, because a lost primary may still
+# have acknowledged commits that it never sent.
 # A client host that does not answer counts as lost. It needs no fencing, because without etcd, Patroni
 # demotes any primary that has replicas. If only its Control Plane is down, a client host is in neither
 # list: it is not lost, but it may have rebooted.
 def promotion:
   reason_to_hold as $reason
-  | if $reason != null then {rule: "hold-all", $reason, currentRevision: null, runningHosts: [], lostHosts: []}
-    else {rule: "keep-primaries", $reason, currentRevision: leaderless_revision,
+  | {$reason, mayFailOver: ($reason == null and .options["--no-partition"] != null)}
+  + if $reason != null then {rule: "hold-all", currentRevision: null, runningHosts: [], lostHosts: []}
+    else {rule: "keep-primaries", currentRevision: leaderless_revision,
       runningHosts: ([.host] + survivors + running_clients),
       lostHosts: ([other_servers.id] - survivors + [.clients[] | select(.state == "silent").id])} end;
