@@ -69,7 +69,7 @@ end_quarantine() {
 }
 
 # Quarantines an instance that is running, and restarts it. Revoking the role is not enough, because a running Patroni
-# keeps the etcd watch that it has already opened.
+# keeps the etcd watch that it has already opened. The Patroni that starts next has no role, and so sees nothing.
 quarantine_running_instance() {
   local scope="$1" instance="$2"
   local id
@@ -77,7 +77,16 @@ quarantine_running_instance() {
   quarantine_instance "${instance}" '{"is_diverged":true}'
   restart_instance "${id}"
   wait_for "${DEADLINE_FRESH}" "${id} to leave ${scope}" "stop the Patroni of ${id} yourself" \
-    gone probe_patroni_member_key "${scope}" "${id}"
+    gone probe_replaced_patroni "${scope}" "${id}"
+  # Change: etcdctl del /patroni/<node>/members/<instance> (its Patroni has exited, and the key would stay for 30 s)
+  run etcdctl_timed del "/patroni/${scope}/members/${id}"
+}
+
+# Prints `gone` once the Patroni that restart_instance has replaced is known to have exited. If the orchestrator cannot
+# confirm that, the proof is that the Patroni's member key has expired.
+probe_replaced_patroni() {
+  local scope="$1" instance="$2"
+  if has_replaced_patroni_exited; then echo gone; else probe_patroni_member_key "${scope}" "${instance}"; fi
 }
 
 # Prints an instance's Patroni member key, or `gone` if its Patroni is no longer registered in etcd.

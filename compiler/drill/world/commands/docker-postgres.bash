@@ -61,7 +61,14 @@ respond_for_postgres() {
         run_psql "$@" >"${STATE_DIR}/query-output"
       fi
       ;;
-    'service ps') if [[ "${*: -1}" == postgres-* ]]; then echo 'Running 1 second ago'; else echo 'Complete 1 second ago'; fi ;;
+    'service ps')
+      case "$*" in
+        *' --quiet '*) echo postgres-task ;;
+        *' postgres-'*) echo 'Running 1 second ago' ;;
+        *) echo 'Complete 1 second ago' ;;
+      esac
+      ;;
+    'inspect --format') echo shutdown ;; # a task that has been replaced
     'service logs') cat -- "${STATE_DIR}/query-output" ;;
     'service rm')
       case "$3" in

@@ -30,12 +30,21 @@ start_instance() {
   scale_instance "${instance}" 1
 }
 
+# Asks Swarm to restart an instance, without waiting. Sets REPLACED_TASK to the task that Swarm will stop.
 restart_instance() {
   local instance="$1"
   local service
   service=$(get_instance_service "${instance}")
+  REPLACED_TASK=$(get_running_task "${service}")
   # Change: docker service update --force ... <Postgres service>
   run docker_once service update --force --detach --no-resolve-image "${service}"
+}
+
+# Succeeds if the Swarm node has reported that the container which restart_instance replaces has exited.
+has_replaced_patroni_exited() {
+  local state
+  state=$(docker_once inspect --format '{{.Status.State}}' "${REPLACED_TASK:-none}" 2>/dev/null) || return
+  is_one_of "${state}" shutdown complete failed
 }
 
 describe_how_to_restart_instance() {

@@ -37,17 +37,20 @@ restart_instance() {
   run systemctl restart "patroni-${instance}"
 }
 
+# On systemd, restart_instance returns only after the old Patroni has exited.
+has_replaced_patroni_exited() { true; }
+
 describe_how_to_restart_instance() {
   local instance="$1"
   echo "run \"systemctl restart patroni-${instance}\" there"
 }
 
-# Runs pg_waldump on an instance's WAL, using the Postgres version that wrote it.
+# Runs pg_waldump on an instance's WAL, using the Postgres version that wrote it. Times are printed in UTC.
 read_wal() {
   local directory="$2" options=("${@:3}")
   local version configured
   version=$(<"${directory}/pgdata/PG_VERSION") || return 2
   configured=$(list_configured_postgres_directories "${CONFIG_FILE}" "${version}") || return 2
-  PATH="${configured:+${configured}:}/usr/pgsql-${version}/bin:/usr/lib/postgresql/${version}/bin:${PATH}" \
+  TZ=UTC PATH="${configured:+${configured}:}/usr/pgsql-${version}/bin:/usr/lib/postgresql/${version}/bin:${PATH}" \
     with_timeout 30 pg_waldump --path "${directory}/pgdata/pg_wal" "${options[@]}"
 }
