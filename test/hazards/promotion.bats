@@ -201,11 +201,23 @@ finish_recovery() {
   finish_recovery
 }
 
-# bats test_tags=exhaustive
-@test "a fenced primary whose unsent commits all came from other nodes is set aside without an alarm" {
+@test "a fenced primary is rewound if its unsent commits came from a node that still has them" {
   with_replica "${three}" host-2 host-1
   in_world commit_row unsent
   set_state replicated-commits yes
+  lose_quorum
+  recovered host-1 'Log in to host-2' "${fenced[@]}" --no-partition
+  recovered host-2 'Log in to host-3'
+  assert_line --partial 'app-n1-host2 is rewound instead of copied afresh'
+  refute_output --partial set-aside
+}
+
+# bats test_tags=exhaustive
+@test "a fenced primary whose unsent commits are not found on their node is set aside without an alarm" {
+  with_replica "${three}" host-2 host-1
+  in_world commit_row unsent
+  set_state replicated-commits yes
+  set_state originals-lost yes
   lose_quorum
   recovered host-1 'Log in to host-2' "${fenced[@]}" --no-partition
   recovered host-2 'Log in to host-3'

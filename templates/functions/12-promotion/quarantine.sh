@@ -97,8 +97,8 @@ probe_patroni_member_key() {
   echo "${key:-gone}"
 }
 
-# Lets this host's quarantined instances rejoin their nodes. If an instance may have commits that its primary lacks, its
-# data directory is first moved aside, and Patroni then takes a new copy from the primary.
+# Lets this host's quarantined instances rejoin their nodes. If an instance may have the only copy of a commit, its data
+# directory is first moved aside, and Patroni then takes a new copy from the primary. Otherwise Patroni rewinds it.
 release_quarantined_instances() {
   local records="$1"
   local entries entry id database instance directory roles verdict
@@ -119,7 +119,11 @@ for good, create the empty directory. Then run bash recover.sh again"
     verdict='none'
     if ! is_listed "instance-${id}" "${roles}"; then verdict=$(probe_diverged_commits "${instance}" "${directory}"); fi
     # Rarely: an instance has commits that its new primary lacks
-    if [[ "${verdict}" != 'none' ]]; then move_diverged_pgdata_aside "${database}" "${id}" "${directory}" "${verdict}"; fi
+    case "${verdict}" in
+      none) ;;
+      redundant) info "${id} is rewound instead of copied afresh, because no row would be lost with its last commits" ;;
+      *) move_diverged_pgdata_aside "${database}" "${id}" "${directory}" "${verdict}" ;;
+    esac
     end_quarantine "${id}"
     info "${id} may rejoin ${database}"
   done

@@ -3,31 +3,55 @@
 
 # Prints whether a stopped instance has commits that its new primary lacks:
 #   none         it has no such commits
-#   replicated   it has some, but all of them came from other Spock nodes
+#   redundant    it has some, but each changed no row, or is known to be on the Spock node that it came from
+#   replicated   it has some, and all of them came from other Spock nodes, which may or may not still have them
 #   own          at least one of them originated on this instance
 #   possible     the WAL does not give a reliable answer
 probe_diverged_commits() {
   local instance="$1" directory="$2"
-  local wal="${directory}/pgdata/pg_wal" fields is_diverged timeline position history file checksum
+  local wal="${directory}/pgdata/pg_wal" fields is_diverged timeline position history own_timeline=1 own_history='null'
+  local file verdict
   if [[ ! -d "${directory}/pgdata" ]]; then echo none && return; fi
-  fields=$(jq -r '"\(.is_diverged) \(.timeline) \(.position) \(.history)"' <<<"${instance}")
-  read -r is_diverged timeline position history <<<"${fields}"
-  if [[ "${is_diverged}" == 'true' ]]; then echo possible && return; fi
-
-  # Check whether this instance has seen a promotion that the new primary has not. Every promotion writes a timeline
-  # history file. Such a file has a later timeline than the new primary's, or the same timeline but other contents.
+  # Every promotion writes a timeline history file. The last of these files names the instance's timeline.
   for file in "${wal}"/*.history; do
     if [[ ! -e "${file}" ]]; then continue; fi
-    checksum=$(sha256sum <"${file}") file="${file##*/}"
-    if ((16#${file%.*} > timeline)) \
-      || { ((16#${file%.*} == timeline)) && ! is_one_of "${history}" null "${checksum%% *}"; }; then
-      debug "${wal}/${file} shows a promotion that the new primary, on timeline ${timeline}, had not followed"
-      echo possible && return
-    fi
+    own_history=$(sha256sum <"${file}") file="${file##*/}"
+    own_history="${own_history%% *}" own_timeline=$((16#${file%.*}))
   done
-  # A null position means that the node's primary survived, so this instance was a replica. The loop above has shown
+  # The record of the quarantine says where the new primary left its timeline. For an instance that left the primary's
+  # history before that, the primary has to say where.
+  if is_true --argjson own "${own_timeline}" '.is_diverged or (.position and $own < .timeline)' <<<"${instance}"; then
+    instance=$(add_fork_position "${instance}" "${own_timeline}")
+  fi
+  fields=$(jq -r '"\(.is_diverged) \(.timeline // 0) \(.position) \(.history)"' <<<"${instance}")
+  read -r is_diverged timeline position history <<<"${fields}"
+
+  # Check whether this instance has seen a promotion that the new primary has not. It then has a later timeline than the
+  # new primary's, or the same timeline with another history.
+  if ((own_timeline > timeline)) || { ((own_timeline == timeline)) && ! is_one_of "${history}" null "${own_history}"; }; then
+    debug "timeline ${own_timeline} of ${directory} is not known to be in the history of the new primary"
+    echo possible && return
+  fi
+  # A null position means that the node's primary survived, so this instance was a replica. The check above has shown
   # that it was never promoted, so it cannot have commits of its own.
-  if [[ "${position}" == 'null' ]]; then echo none; else probe_wal_after_promotion_lsn "${instance}" "${directory}"; fi
+  if [[ "${position}" == 'null' ]]; then echo none && return; fi
+  verdict=$(probe_wal_after_promotion_lsn "${instance}" "${directory}")
+  # A query has found a commit that only a diverged instance has. If its WAL shows none, the WAL is not to be trusted.
+  if [[ "${is_diverged} ${verdict}" == 'true none' ]]; then echo possible; else echo "${verdict}"; fi
+}
+
+# Asks the primary of a quarantined instance's node where its history leaves the given timeline. Prints the record of
+# the quarantine with that {timeline, position, history}. Prints it without them if the primary does not say.
+add_fork_position() {
+  local instance="$1" timeline="$2"
+  local scope primary sql fork
+  scope=$(jq -r .scope <<<"${instance}")
+  primary=$(read_etcd get --print-value-only "/patroni/${scope}/leader")
+  sql=$(sql_find_fork timeline="${timeline}")
+  if is_one_of "${primary}" '' plan-recovery-hold || ! fork=$(ask_instance "${scope%%:*}" "${primary}" postgres "${sql}"); then
+    fork='null'
+  fi
+  jq -c --argjson fork "${fork}" 'del(.timeline, .position, .history) + $fork' <<<"${instance}"
 }
 
 # Looks for commits in a stopped instance's WAL, after the LSN at which another instance was promoted.
@@ -53,7 +77,7 @@ probe_wal_after_promotion_lsn() {
   report_if_malfunction "${unreadable}" 'pg_waldump' "${status}" "${records}"
   if ((status != 0)); then
     debug "could not read the WAL in ${directory}: ${records}"
-    echo possible
+    if is_wal_behind_position "${instance}" "${directory}" "${last}"; then echo none; else echo possible; fi
     return
   fi
   { records=$(read_wal "${instance}" "${directory}" --rmgr Transaction --start "${start}" "${first}" "${last}"); } \
@@ -67,11 +91,28 @@ probe_wal_after_promotion_lsn() {
     stop=$(get_waldump_stop_lsn "${SCRATCH}/wal-error")
   fi
   if is_end_of_wal "${directory}" "${stop}"; then
-    classify_commits_by_origin "${instance}" "${records}"
+    classify_commits_by_origin "${instance}" "${records}" "${directory}" --start "${earlier}" "${before}" "${last}"
   else
     debug "could not read the WAL in ${directory} to its end: $(<"${SCRATCH}/wal-error")"
     echo possible
   fi
+}
+
+# Succeeds if a stopped instance's WAL ends before the LSN of the promotion, as that of a replica which was far behind.
+# The WAL has to be readable from the latest checkpoint to that end. `last` is the name of the timeline's last segment.
+is_wal_behind_position() {
+  local instance="$1" directory="$2" last="$3"
+  local timeline position checkpoint start first stop status=0
+  timeline=$(jq -r .timeline <<<"${instance}") || abort
+  position=$(jq -r .position <<<"${instance}") || abort
+  checkpoint=$(get_checkpoint_lsn "${directory}") || abort
+  ((${checkpoint:-0} > 0 && ${checkpoint:-0} < position)) || return
+  start=$(format_lsn "${checkpoint}") || abort
+  first=$(format_segment_name "${timeline}" "${checkpoint}") || abort
+  read_wal "${instance}" "${directory}" --rmgr Transaction --start "${start}" "${first}" "${last}" \
+    >/dev/null 2>"${SCRATCH}/wal-error" || status=$?
+  stop=$(get_waldump_stop_lsn "${SCRATCH}/wal-error") || abort
+  ((status == 1 && ${stop:-0} > checkpoint && ${stop:-0} <= position))
 }
 
 # Succeeds if a WAL segment file is missing, or begins with zeros because it is only preallocated.
@@ -95,30 +136,47 @@ get_waldump_stop_lsn() {
 # record. As in Postgres, that record counts as the end only if it is at or after the latest checkpoint in pg_control.
 is_end_of_wal() {
   local directory="$1" stop="$2"
-  local checkpoint checkpoint_offset=32
-  checkpoint=$(get_output_allowing_failure '^1 .*(skip past end|no such file)' \
-    od -An -td8 -N8 -j "${checkpoint_offset}" -- "${directory}/pgdata/global/pg_control") || abort
-  [[ -n "${stop}" && "${checkpoint}" =~ ^\ *[0-9]+$ ]] && ((stop >= checkpoint))
+  local checkpoint
+  checkpoint=$(get_checkpoint_lsn "${directory}") || abort
+  [[ -n "${stop}" && -n "${checkpoint}" ]] && ((stop >= checkpoint))
 }
 
-# Prints where the commits in pg_waldump's output came from:
+# Prints the LSN of the latest checkpoint in an instance's pg_control, as a number. Prints nothing if the file lacks it.
+get_checkpoint_lsn() {
+  local directory="$1"
+  local checkpoint offset=32
+  checkpoint=$(get_output_allowing_failure '^1 .*(skip past end|no such file)' \
+    od -An -td8 -N8 -j "${offset}" -- "${directory}/pgdata/global/pg_control") || abort
+  if [[ "${checkpoint}" =~ ^\ *([0-9]+)$ ]]; then echo "${BASH_REMATCH[1]}"; fi
+}
+
+# Prints where the commits in pg_waldump's output came from. Housekeeping, which changes no row, does not count:
 #   none         there are no commits
+#   redundant    all are housekeeping, or came from Spock nodes that still have them
 #   own          at least one originated on this instance
 #   replicated   all came from other Spock nodes
 #   possible     all came from other nodes, but the database now has only one node, so this may be their last copy
+# The further arguments make pg_waldump read the same WAL again, from an earlier position.
 classify_commits_by_origin() {
-  local instance="$1" records="$2"
-  local database description commits own
+  local instance="$1" records="$2" directory="$3" wal_range=("${@:4}")
+  local database description name commits own
   commits=$(sed -nE '/desc: (COMMIT|PREPARE)/p' <<<"${records}")
   if [[ -z "${commits}" ]]; then echo none && return; fi
+  database=$(jq -r .database <<<"${instance}")
+  description=$(retry_once get_database "${database}")
+  name=$(jq -r .spec.database_name <<<"${description}")
+  commits=$(omit_housekeeping "${instance}" "${name}" "${commits}" "${directory}" "${wal_range[@]}")
   own=$(sed '/; origin: node /d' <<<"${commits}")
   if [[ -n "${own}" ]]; then
     debug "The first commit that the new primary lacks: ${own%%$'\n'*}"
-    echo own && return
+    echo own
+  elif [[ -z "${commits}" ]] || do_providers_have_originals "${database}" "${name}" "${commits}"; then
+    echo redundant
+  elif is_true '.spec.nodes[1]' <<<"${description}"; then
+    echo replicated
+  else
+    echo possible
   fi
-  database=$(jq -r .database <<<"${instance}")
-  description=$(retry_once get_database "${database}")
-  if is_true '.spec.nodes[1]' <<<"${description}"; then echo replicated; else echo possible; fi
 }
 
 format_lsn() {

@@ -16,7 +16,7 @@ const rollback = `BEGIN; ${insert} ROLLBACK; ${switchWal}`;
 const nameSegment = (number: number): string =>
   `00000001${number.toString(16).toUpperCase().padStart(16, '0')}`;
 
-async function crashPrimary(before: string, after: string) {
+async function crashPrimary(before: string, after: string, lag = 0) {
   const { sql, stop, postgresDirectory } = await startNodes('n1');
   const { call } = await startHost('systemd');
   sql('n1', `CREATE TABLE t (id int); ${before}`, 'postgres');
@@ -24,7 +24,13 @@ async function crashPrimary(before: string, after: string) {
   sql('n1', after, 'postgres');
   stop('n1', 'immediate');
   await $({ cwd: postgresDirectory })`ln -s n1 pgdata`;
-  const instance = JSON.stringify({ id: 'old', database: 'db1', timeline: 1, position });
+  const promotedAt = Number(position) + lag;
+  const instance = JSON.stringify({
+    id: 'old',
+    database: 'db1',
+    timeline: 1,
+    position: promotedAt,
+  });
   const probe = `PATH="${programs}:$PATH" probe_diverged_commits '${instance}' ${postgresDirectory}`;
   return {
     position: Number(position),
@@ -52,11 +58,15 @@ test.each([
   expect(await getVerdict()).toBe(verdict);
 });
 
-test('WAL that is gone proves nothing', async () => {
-  const { wal, getVerdict } = await crashPrimary('', '');
-  await $({ cwd: wal })`rm 0000*`;
-  expect(await getVerdict()).toBe('possible');
-});
+test.each([0, 3 * segmentBytes])(
+  'WAL that is gone proves nothing, %i bytes behind',
+  async (lag) => {
+    const { wal, getVerdict } = await crashPrimary(insert, '', lag);
+    expect(await getVerdict()).toBe('none');
+    await $({ cwd: wal })`rm 0000*`;
+    expect(await getVerdict()).toBe('possible');
+  },
+);
 
 test('a missing segment is not the end of the WAL', async () => {
   const { wal, position, getVerdict } = await crashPrimary('', rollback + rollback + insert);

@@ -43,6 +43,9 @@ answer_query() {
     '\echo '*' :ERROR') echo "${sql:6:-7} false" ;;
     '\set ON_ERROR_STOP on') ;;
     *'SELECT max(at)'*) echo '2026-11-03 02:00:00+00' ;;
+    *timeline_fork*) print_fork "${sql}" ;;
+    *progress_files*) echo '["16384/16500"]' ;;
+    *original_commits*) if is originals-lost yes; then echo '{}'; else echo '{"9057":{"2026-11-03 02:00:00.000000":true}}'; fi ;;
     *pg_temp.advance*) echo '{"is_planned":true,"tables":0,"compared":0,"changes":[],"questions":[],"doubts":[]}' ;;
     *forget_streaming*) echo '[]' ;;
     *plan_comparison\ CASCADE* | *'DELETE FROM plan_comparison.changes'*) echo true ;;
@@ -102,6 +105,19 @@ print_state() {
   printf '{"is_primary":%s,"timeline":%s,"position":%s,"history":%s,"is_replaying":false,"commits":{%s},' \
     "${is_primary}" "${TIMELINE}" "${POSITION}" "${history}" "${commits}"
   printf '"next_xid":%s,"replicas":[%s],"has_spock":true,"is_archiving":true}\n' "${next_xid}" "${replicas}"
+}
+
+# A simulated history file names the instance that was promoted, and the position at which it left the previous timeline.
+print_fork() {
+  local sql="$1" timeline own next position history=null
+  [[ "${sql}" =~ ([0-9]+).[[:space:]]*$ ]] || unsupported "${sql}"
+  timeline="${BASH_REMATCH[1]}"
+  printf -v own '%s/pg_wal/%08X.history' "${PGDATA}" "${timeline}"
+  printf -v next '%s/pg_wal/%08X.history' "${PGDATA}" "$((timeline + 1))"
+  [[ -e "${next}" ]] || return 0
+  read -r _ position <"${next}"
+  if ((timeline > 1)); then history=$(sha256sum <"${own}") history="\"${history%% *}\""; fi
+  printf '{"timeline":%s,"position":%s,"history":%s}\n' "${timeline}" "${position}" "${history}"
 }
 
 # Answers the query about readiness for a failover. The simulated Patroni lists every server that was ever a member.
