@@ -101,7 +101,7 @@ start_old_cluster() {
 }
 
 # bats test_tags=exhaustive
-@test "an old cluster that only a dry run has seen is remembered" {
+@test "an old cluster is remembered even if the operator confirms nothing" {
   hold_with_fenced_primary
   start_old_cluster
   type_on host-1 "${bundle}/recover.sh"

@@ -16,8 +16,8 @@ must_hold_all_nodes_after_all() {
   has_recorded_step doubted || { is_restored_data_current && has_reason_to_doubt_primaries; }
 }
 
-# Holds every node with replicas, through a temporary etcd that Patroni cannot reach. The Control Plane is stopped first,
-# because an earlier run of phase 4 may have started it.
+# Holds every node with replicas, through a temporary etcd that Patroni cannot reach. The Control Plane is stopped
+# first, because an earlier run of phase 4 may have started it.
 hold_all_nodes_after_all() {
   local nodes node
   record_step_once started # phases 1 to 3 must not run again, because they would trust the primaries again
@@ -37,10 +37,8 @@ hold_all_nodes_after_all() {
 }
 
 # Clears every hold's list of fenced hosts, so that each promotion waits for the instances on those hosts after all.
-# A dry run does so only under an interactive recover.sh, whose operator may act on its warning and confirm nothing.
 make_holds_wait_for_fenced_hosts() {
   local scopes scope
-  if is_dry_run && ! can_prompt_operator; then return 0; fi
   scopes=$(get_keys_below plan-recovery/holds/ | jq -r 'to_entries[] | select(.value.fenced[0]).key')
   for scope in ${scopes}; do
     # Change: etcdctl put plan-recovery/holds/<node> ... (the node waits for its fenced hosts after all)

@@ -50,12 +50,13 @@ quarantine_lost_replicas() {
   for instance in ${instances}; do quarantine_instance "${instance}" "${record}"; done
 }
 
-# Ends the quarantines that quarantine_lost_replicas has made in a node, which is now held. No instance of a held node is
-# rewound. A replica that took over elsewhere must be compared with the others, and its quarantine would set it aside.
+# Ends the quarantines that quarantine_lost_replicas has made in a node, which is now held. No instance of a held node
+# is rewound. A replica that took over elsewhere must be compared with the others, but its quarantine would set it aside.
 lift_precautionary_quarantines() {
   local node="$1"
   local instances instance
-  instances=$(jq -r '.instances[] | select(.quarantine | . and .position == null and (.is_diverged | not)).id' <<<"${node}")
+  instances=$(jq -r '.instances[]
+    | select(.quarantine | . and .position == null and (.is_diverged | not)).id' <<<"${node}")
   for instance in ${instances}; do end_quarantine "${instance}"; done
 }
 
@@ -86,7 +87,9 @@ quarantine_running_instance() {
 # confirm that, the proof is that the Patroni's member key has expired.
 probe_replaced_patroni() {
   local scope="$1" instance="$2"
-  if has_replaced_patroni_exited; then echo gone; else probe_patroni_member_key "${scope}" "${instance}"; fi
+  local state
+  state=$(probe_replaced_process) || state=''
+  if [[ "${state}" == 'exited' ]]; then echo gone; else probe_patroni_member_key "${scope}" "${instance}"; fi
 }
 
 # Prints an instance's Patroni member key, or `gone` if its Patroni is no longer registered in etcd.

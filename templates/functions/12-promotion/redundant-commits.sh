@@ -15,7 +15,8 @@ omit_housekeeping() {
   scope=$(jq -r .scope <<<"${instance}")
   primary=$(list_patroni_leaders "${scope}/")
   if [[ -n "${primary}" ]]; then
-    files=$(ask_instance "${scope%%:*}" "${primary}" "${name}" "${SQL_LIST_PROGRESS_FILES}" | jq -r 'join(" ")') || files=''
+    files=$(ask_instance "${scope%%:*}" "${primary}" "${name}" "${SQL_LIST_PROGRESS_FILES}" \
+      | jq -r 'join(" ")') || files=''
   fi
   # pg_waldump fails at the end of the WAL. If it fails earlier, fewer commits are omitted, which is safe.
   housekeeping=$({ read_wal "${instance}" "${directory}" "${wal_range[@]}" 2>/dev/null || true; } \
@@ -30,8 +31,8 @@ list_patroni_leaders() {
     | select((.key | test("^([^/]+/)?leader$")) and .value != "plan-recovery-hold").value'
 }
 
-# Reads the output of pg_waldump, and prints the commit record of each transaction that has changed only Spock's progress
-# table, whose files are given as DATABASE/FILE, or the planner's statistics.
+# Reads the output of pg_waldump, and prints the commit record of each transaction that has changed only Spock's
+# progress table, whose files are given as DATABASE/FILE, or the planner's statistics.
 # A transaction that began before the first line may have changed more. So a transaction counts only if its ID was still
 # unused when Postgres logged the running transactions, which it does every 15 s.
 list_housekeeping_commits() {

@@ -28,7 +28,8 @@ probe_diverged_commits() {
 
   # Check whether this instance has seen a promotion that the new primary has not. It then has a later timeline than the
   # new primary's, or the same timeline with another history.
-  if ((own_timeline > timeline)) || { ((own_timeline == timeline)) && ! is_one_of "${history}" null "${own_history}"; }; then
+  if ((own_timeline > timeline)) \
+    || { ((own_timeline == timeline)) && ! is_one_of "${history}" null "${own_history}"; }; then
     debug "timeline ${own_timeline} of ${directory} is not known to be in the history of the new primary"
     echo possible && return
   fi
@@ -44,12 +45,12 @@ probe_diverged_commits() {
 # the quarantine with that {timeline, position, history}. Prints it without them if the primary does not say.
 add_fork_position() {
   local instance="$1" timeline="$2"
-  local scope primary sql fork
+  local scope primary sql fork='null'
   scope=$(jq -r .scope <<<"${instance}")
   primary=$(read_etcd get --print-value-only "/patroni/${scope}/leader")
   sql=$(sql_find_fork timeline="${timeline}")
-  if is_one_of "${primary}" '' plan-recovery-hold || ! fork=$(ask_instance "${scope%%:*}" "${primary}" postgres "${sql}"); then
-    fork='null'
+  if ! is_one_of "${primary}" '' plan-recovery-hold; then
+    fork=$(ask_instance "${scope%%:*}" "${primary}" postgres "${sql}") || fork='null'
   fi
   jq -c --argjson fork "${fork}" 'del(.timeline, .position, .history) + $fork' <<<"${instance}"
 }
@@ -77,7 +78,7 @@ probe_wal_after_promotion_lsn() {
   report_if_malfunction "${unreadable}" 'pg_waldump' "${status}" "${records}"
   if ((status != 0)); then
     debug "could not read the WAL in ${directory}: ${records}"
-    if is_wal_behind_position "${instance}" "${directory}" "${last}"; then echo none; else echo possible; fi
+    probe_wal_of_lagging_replica "${instance}" "${directory}" "${last}"
     return
   fi
   { records=$(read_wal "${instance}" "${directory}" --rmgr Transaction --start "${start}" "${first}" "${last}"); } \
@@ -98,21 +99,21 @@ probe_wal_after_promotion_lsn() {
   fi
 }
 
-# Succeeds if a stopped instance's WAL ends before the LSN of the promotion, as that of a replica which was far behind.
-# The WAL has to be readable from the latest checkpoint to that end. `last` is the name of the timeline's last segment.
-is_wal_behind_position() {
+# Prints `none` if a stopped instance's WAL can be read from its latest checkpoint on, and ends before the LSN of the
+# promotion. Otherwise prints `possible`. `last` is the name of the timeline's last segment.
+probe_wal_of_lagging_replica() {
   local instance="$1" directory="$2" last="$3"
   local timeline position checkpoint start first stop status=0
-  timeline=$(jq -r .timeline <<<"${instance}") || abort
-  position=$(jq -r .position <<<"${instance}") || abort
-  checkpoint=$(get_checkpoint_lsn "${directory}") || abort
-  ((${checkpoint:-0} > 0 && ${checkpoint:-0} < position)) || return
-  start=$(format_lsn "${checkpoint}") || abort
-  first=$(format_segment_name "${timeline}" "${checkpoint}") || abort
+  timeline=$(jq -r .timeline <<<"${instance}")
+  position=$(jq -r .position <<<"${instance}")
+  checkpoint=$(get_checkpoint_lsn "${directory}")
+  if ((${checkpoint:-0} == 0 || ${checkpoint:-0} >= position)); then echo possible && return; fi
+  start=$(format_lsn "${checkpoint}")
+  first=$(format_segment_name "${timeline}" "${checkpoint}")
   read_wal "${instance}" "${directory}" --rmgr Transaction --start "${start}" "${first}" "${last}" \
     >/dev/null 2>"${SCRATCH}/wal-error" || status=$?
-  stop=$(get_waldump_stop_lsn "${SCRATCH}/wal-error") || abort
-  ((status == 1 && ${stop:-0} > checkpoint && ${stop:-0} <= position))
+  stop=$(get_waldump_stop_lsn "${SCRATCH}/wal-error")
+  if ((status == 1 && ${stop:-0} > checkpoint && ${stop:-0} <= position)); then echo none; else echo possible; fi
 }
 
 # Succeeds if a WAL segment file is missing, or begins with zeros because it is only preallocated.

@@ -67,8 +67,8 @@ WITH members AS (
     FROM unnest('{dblink,pageinspect,pg_walinspect}'::name[]) AS name WHERE name NOT IN (SELECT e.name FROM pg_available_extensions AS e)
     UNION SELECT 'Postgres synchronizes the slots of its replicas, so these scripts cannot check a replica for lost rows before promoting it'
     WHERE current_setting('sync_replication_slots', true) = 'on'
-    UNION SELECT format('the slot %s has the failover flag, so Patroni 5 drops it while a recovery holds a node with replicas, '
-      'and its unsent rows then need a repair', slot_name)
+    UNION SELECT format('the slot %s has the failover flag, so Patroni 5 drops it while a recovery holds '
+      'a node with replicas, and its unsent rows then need a repair', slot_name)
     FROM pg_replication_slots AS slot WHERE database = current_database() AND to_jsonb(slot) @> '{"failover": true}'
     UNION SELECT format('with Spock %s, these scripts cannot check a replica for lost rows before promoting it', extversion)
     FROM pg_extension WHERE extname = 'spock' AND extversion !~ '^[1-5][.]'

@@ -40,11 +40,11 @@ restart_instance() {
   run docker_once service update --force --detach --no-resolve-image "${service}"
 }
 
-# Succeeds if the Swarm node has reported that the container which restart_instance replaces has exited.
-has_replaced_patroni_exited() {
+# Prints `exited` once its Swarm node has reported the end of the task that restart_instance replaces.
+probe_replaced_process() {
   local state
   state=$(docker_once inspect --format '{{.Status.State}}' "${REPLACED_TASK:-none}" 2>/dev/null) || return
-  is_one_of "${state}" shutdown complete failed
+  if is_one_of "${state}" shutdown complete failed; then echo exited; else echo "${state}"; fi
 }
 
 describe_how_to_restart_instance() {

@@ -38,7 +38,7 @@ restart_instance() {
 }
 
 # On systemd, restart_instance returns only after the old Patroni has exited.
-has_replaced_patroni_exited() { true; }
+probe_replaced_process() { echo exited; }
 
 describe_how_to_restart_instance() {
   local instance="$1"
