@@ -13,7 +13,7 @@ has_reason_to_doubt_primaries() { [[ -n "${OPTIONS['--hold-promotions']:-}" ]] |
 # Succeeds if phase 4 has to hold every node with replicas, although the restore plan keeps their primaries.
 must_hold_all_nodes_after_all() {
   if is_service_start_allowed || has_recorded_step held-all; then return 1; fi
-  has_recorded_step doubted || { is_restored_data_current && has_reason_to_doubt_primaries; }
+  has_recorded_step doubted || { has_reason_to_doubt_primaries && is_restored_data_current; }
 }
 
 # Holds every node with replicas, through a temporary etcd that Patroni cannot reach. The Control Plane is stopped
