@@ -62,8 +62,8 @@ answer_query() {
     *'df -Pk'*) echo '{"size":50331648,"free":1073741824,"wal_rate":1000}' ;;
     *awaited_standbys*) print_state ;;
     *shared_range*) list_commits "${sql}" ;;
-    *jsonb_each_text*) compare_commits "${sql}" ;;
     *has_large_objects*) print_replication_metadata ;;
+    *jsonb_each_text*) compare_commits "${sql}" ;;
     *"'has_slot'"*) print_peers ;;
     *get_lsn_from_commit_ts*) printf '%s\n' "${LSN}" ;;
     *plan_recovery_* | *pg_replication_origin_advance* | *setval*) ;;
