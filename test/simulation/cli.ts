@@ -70,6 +70,7 @@ async function runSeed(seed: string, directory: string): Promise<boolean> {
     `${scenario.hosts.length} hosts`,
     scenario.condition,
     ...(scenario.replica ? [`replica: ${scenario.replica.history}`] : []),
+    ...(scenario.hasFailedUpdate === true ? ['failed update'] : []),
     ...faults,
   ];
   const line = `${isClean ? 'ok' : 'not ok'} ${seed} (${traits.join(', ')}; ${seconds} s CPU): ${verdict}`;

@@ -98,6 +98,7 @@ export function stageIncident(scenario: Scenario): void {
   );
   for (const [name, value] of Object.entries(site)) writeSimulationFile(`state/${name}`, value);
   prepareCluster(scenario);
+  if (scenario.hasFailedUpdate === true) changeWorld(`edit_database app '.state = "failed"'`);
   takePrecautions(scenario);
   causeIncident(scenario);
 

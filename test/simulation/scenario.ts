@@ -28,6 +28,8 @@ export interface Scenario extends Incident {
   readonly declaresFates: boolean;
   readonly hasStartGuard: boolean;
   readonly hasDatabase: boolean;
+  /** Whether the database's last update before the incident has failed. */
+  readonly hasFailedUpdate?: boolean;
   /** Whether the old servers are powered on together once quorum is restored, with nothing to hold them back. */
   readonly formsOldQuorum: boolean;
   /** The backup settings of the inventory. */
@@ -51,7 +53,7 @@ export function createScenario(seed: number, isHesitant: boolean): Scenario {
   const servers = serverIds.slice(0, pick('servers', sizes));
   const firstHost = pick('first host', servers);
   const condition = chooseCondition(random, servers);
-  const unmoved = createHosts(random, servers, firstHost, condition);
+  const unmoved = createHosts(random, servers, firstHost, condition, isHesitant);
   const hosts = isHesitant
     ? unmoved.slice(0, chance('keeps client', 50) ? 4 : 3)
     : moveHosts(random, unmoved, firstHost, condition);
@@ -76,6 +78,7 @@ export function createScenario(seed: number, isHesitant: boolean): Scenario {
       condition !== 'new machine' && !keepsQuorum && chance('declared', isHesitant ? 15 : 50),
     hasStartGuard,
     hasDatabase,
+    hasFailedUpdate: hasDatabase && !isHesitant && chance('last update failed', 25),
     formsOldQuorum: canFormOldQuorum && chance('old quorum', 60),
     hasRepository: hasDatabase && chance('repository', 60),
     replica:
@@ -140,6 +143,7 @@ function createHosts(
   servers: readonly string[],
   firstHost: string,
   condition: Scenario['condition'],
+  isHesitant: boolean,
 ): readonly Host[] {
   const mostSurvivors = Math.floor(servers.length / 2) - 1;
   const survivors = servers
@@ -149,13 +153,27 @@ function createHosts(
       0,
       condition === 'new machine' ? 0 : pick('survivors', [0, mostSurvivors, mostSurvivors]),
     );
-  const casualty = servers.find((id) => id !== firstHost);
+  const clients = ['client-1', 'client-11'].slice(0, pick('clients', [0, 0, 0, 1, 1, 2]));
+  // While quorum holds, any minority of the servers may be lost, and any of the clients.
+  const lostClients = clients.filter((id) => chance(`loss of ${id}`, 50));
+  const minority = servers
+    .filter((id) => id !== firstHost)
+    .slice(0, Math.ceil(servers.length / 2) - 1);
+  const losesOnlyClients = lostClients.length > 0 && !isHesitant && chance('only clients', 30);
+  const casualties = [
+    ...(losesOnlyClients
+      ? []
+      : minority.filter((id, index) => index === 0 || chance(`loss of ${id}`, 50))),
+    ...lostClients,
+  ];
   const getHostOutcome = (id: string): HostOutcome => {
-    // A server that "returns" while quorum holds has lost only its etcd data.
-    if (condition === 'quorum kept')
-      return id === casualty
+    if (condition === 'quorum kept') {
+      if (!casualties.includes(id)) return 'alive';
+      // A server that "returns" while quorum holds has lost only its etcd data.
+      return id === minority[0]
         ? pick('casualty', ['replaced', 'replaced', 'returning', 'gone'])
-        : 'alive';
+        : pick(`fate ${id}`, ['replaced', 'gone']);
+    }
     if (id === firstHost || survivors.includes(id)) return 'alive';
     if (condition === 'new machine' && chance('site lost', 50)) return 'replaced';
     return pick(`fate ${id}`, [
@@ -167,11 +185,17 @@ function createHosts(
       'gone',
     ]);
   };
-  const clients = ['client-1', 'client-11'].slice(0, pick('clients', [0, 0, 0, 1, 1, 2]));
   return [
     ...servers.map((id): Host => ({ id, mode: 'server', outcome: getHostOutcome(id) })),
     ...clients.map(
-      (id): Host => ({ id, mode: 'client', outcome: pick(id, ['alive', getHostOutcome(id)]) }),
+      (id): Host => ({
+        id,
+        mode: 'client',
+        outcome:
+          condition === 'quorum kept'
+            ? getHostOutcome(id)
+            : pick(id, ['alive', getHostOutcome(id)]),
+      }),
     ),
   ];
 }

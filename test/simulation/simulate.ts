@@ -37,6 +37,7 @@ import {
   readAndClearLines,
   runOnHost,
 } from '../../compiler/drill/world.ts';
+import { watchBystander } from './bystander.ts';
 import { checkFacts } from './facts.ts';
 import { createHesitantOperator } from './hesitation.ts';
 import { bundlesDirectory, locateScript, offsiteBackup, stageIncident } from './incident.ts';
@@ -50,6 +51,7 @@ const repeatLimit = 4;
 /** Throws a Finding if an invariant breaks. `print` receives the transcript. */
 export async function simulate(scenario: Scenario, print: (text: string) => void): Promise<Ending> {
   stageIncident(scenario);
+  const checkBystander = watchBystander(scenario);
   const { firstHost } = scenario;
   const notes: Notes = { incident: scenario, backup: offsiteBackup, recoveryHost: firstHost };
   const reportedLosses = new Set<string>();
@@ -139,6 +141,7 @@ export async function simulate(scenario: Scenario, print: (text: string) => void
   await watcher?.askEveryHost(print);
   changeWorld('settle_events');
   checkNoSafetyViolation(false);
+  checkBystander();
   if (ending === 'finished') checkNoWorkRemains(scenario, notes.recoveryHost);
   else checkOldClusterHasLeader(scenario);
   if (ending === 'finished') checkLostRowsWereReported(ledger);
@@ -147,11 +150,16 @@ export async function simulate(scenario: Scenario, print: (text: string) => void
   return ending;
 }
 
-/** With quorum, the manual says to name the host that is lost. */
+/** With quorum, the manual says to name the hosts that are lost. */
 function getFirstOptions({ condition, hosts }: Scenario): string {
-  const lost = hosts.find(({ outcome }) => outcome !== 'alive');
-  if (condition !== 'quorum kept' || lost === undefined) return '';
-  return `${lost.outcome === 'returning' ? '--reattach' : '--replace'} ${lost.id}`;
+  if (condition !== 'quorum kept') return '';
+  const flags = { returning: '--reattach', replaced: '--replace', gone: '--retire' };
+  return Object.entries(flags)
+    .flatMap(([outcome, flag]) => {
+      const lost = hosts.filter((host) => host.outcome === outcome).map(({ id }) => id);
+      return lost.length === 0 ? [] : [`${flag} ${lost.join()}`];
+    })
+    .join(' ');
 }
 
 function formatCommand(scenario: Scenario, { recoveryHost, moved }: Notes, step: Step): string {
