@@ -35,6 +35,8 @@ const time = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ$/;
 const token = /^PGEDGE-[0-9a-f]{64}-[0-9a-f]{32}$/;
 const goaId = /^[\w-]{8}$/;
 
+const comparedHeaders = ['content-type', 'goa-error'];
+
 /** Keys whose values depend on the machine or the run, so only their type is compared. */
 const ofTheRun = new Set(
   ['arch', 'revision', 'revision_time', 'data_dir', 'member_id', 'memory', 'hostname'].concat([
@@ -49,6 +51,30 @@ const ofTheRun = new Set(
 const tellingFlags = new Set(['healthy', 'fault', 'temporary', 'timeout', 'db_owner']);
 /** Left out of the recordings: the long lists of supported Postgres versions. */
 const leftOut = new Set(['supported_pgedge_versions']);
+
+/** Puts another answer to the same request into the form of a recording. */
+export function record(
+  { note, host, method, path, request, request_raw }: Recorded,
+  answer: Answer,
+): Recorded {
+  const asked = {
+    note,
+    host,
+    method,
+    path,
+    request,
+    ...(request_raw === undefined ? {} : { request_raw }),
+  };
+  const { status, text, error = 'timeout' } = answer;
+  if (status === undefined) return { ...asked, error };
+  const headers = Object.fromEntries(
+    Object.entries(answer.headers).filter(([name]) => comparedHeaders.includes(name)),
+  );
+  if (headers['content-type'] !== 'application/json')
+    return { ...asked, status, headers, body_text: text };
+  const body: unknown = JSON.parse(text, (key, value) => (leftOut.has(key) ? undefined : value));
+  return { ...asked, status, headers, body };
+}
 
 /**
  * Compares status, content type, goa-error header and body.
@@ -66,7 +92,7 @@ export function differences(recorded: Recorded, answer: Answer, names: Names): r
   if (recorded.status !== answer.status) {
     found.push(`status: expected ${recorded.status}, saw ${answer.status}`);
   }
-  for (const header of ['content-type', 'goa-error']) {
+  for (const header of comparedHeaders) {
     const [wanted, seen] = [recorded.headers?.[header], answer.headers[header]];
     if (wanted !== seen) found.push(`${header}: expected ${wanted}, saw ${seen}`);
   }

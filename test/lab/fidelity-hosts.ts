@@ -14,7 +14,7 @@ import type { Answer } from './fidelity-compare.ts';
 export type Hosts = {
   readonly binary: string;
   readonly tools: string;
-  readonly generation: '0.6' | '0.9';
+  readonly generation: '0.6' | '0.9' | '1.0';
   readonly directory: string;
   readonly firstPort: number;
   readonly environment: Readonly<Record<string, string>>;

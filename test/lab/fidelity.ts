@@ -1,12 +1,20 @@
 // Replays recordings of the real Control Plane against the stand-in and compares the responses.
+// Usage: npm run lab:fidelity [-- STORY...]. With --record FILE and one story, it saves the responses instead.
 
-import { readFile } from 'node:fs/promises';
+import { readFile, writeFile } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
+import { parseArgs } from 'node:util';
 import { buildTools } from '../tools/build.ts';
-import { type Answer, differences, type Names, type Recorded } from './fidelity-compare.ts';
+import { type Answer, differences, type Names, type Recorded, record } from './fidelity-compare.ts';
 import * as world from './fidelity-hosts.ts';
 import { buildStandIn } from './stand-in/build.ts';
+
+const { values, positionals: wanted } = parseArgs({
+  options: { record: { type: 'string' } },
+  allowPositionals: true,
+});
+if (values.record !== undefined && wanted.length !== 1) throw new Error('--record needs one story');
 
 /** An action on the hosts, run before the first exchange whose note has this prefix. */
 type Turns = Readonly<Record<string, (hosts: world.Hosts) => Promise<void>>>;
@@ -23,7 +31,7 @@ const loseTwo = async (hosts: world.Hosts): Promise<void> => {
   await Promise.all([world.kill(hosts, 'host-2'), world.kill(hosts, 'host-3')]);
 };
 
-/** The recordings of 0.6.2, 0.8.1 and 0.10: init, joins, loss, restore, removals, rejoin. */
+/** The recordings of 0.6.2 to 1.0.0: init, joins, loss, restore, removals, rejoin. */
 const recovery: Turns = {
   uninitialized: startAll,
   'without quorum': loseTwo,
@@ -63,6 +71,7 @@ const stories = [
   { name: '0.6.2', generation: '0.6', turns: recovery, environment: {} },
   { name: '0.8.1', generation: '0.9', turns: recovery, environment: {} },
   { name: '0.10', generation: '0.9', turns: recovery, environment: {} },
+  { name: '1.0.0', generation: '1.0', turns: recovery, environment: {} },
   {
     name: '0.9.0-databases',
     generation: '0.9',
@@ -78,7 +87,11 @@ const comesWithin = 45_000;
 /** How long a task must stay running. The recording waited 60 s. */
 const staysFor = 5_000;
 
-type Outcome = { readonly compared: number; readonly differing: readonly string[] };
+type Outcome = {
+  readonly compared: number;
+  readonly differing: readonly string[];
+  readonly exchanges: readonly Recorded[];
+};
 
 async function tell(
   story: (typeof stories)[number],
@@ -88,6 +101,7 @@ async function tell(
   const names: Names = new Map();
   const waiting = new Map(Object.entries<Turns[string]>(story.turns));
   const differing: string[] = [];
+  const exchanges: Recorded[] = [];
   for (const [index, recorded] of recording.entries()) {
     for (const [note, turn] of [...waiting]) {
       if (!recorded.note.startsWith(note)) continue;
@@ -95,22 +109,23 @@ async function tell(
       await turn(hosts);
     }
     if (recorded.note.includes('still running')) await sleep(staysFor);
-    const found = await settle(hosts, recorded, names);
+    const { found, exchange } = await settle(hosts, recorded, names);
+    exchanges.push(exchange);
     for (const line of found) {
       differing.push(`${story.name} #${index} (${recorded.note}) ${recorded.method} ${line}`);
     }
     if (found.length > 0) differing.push('');
   }
   if (waiting.size > 0) throw new Error(`${story.name}: never came to ${[...waiting.keys()]}`);
-  return { compared: recording.length, differing };
+  return { compared: recording.length, differing, exchanges };
 }
 
-/** Retries until the response matches the recording. Only read-only requests are retried. */
+/** Retries until the response matches the recording. Only read-only requests are retried. Another release may differ for good, so a new recording waits only for the states. */
 async function settle(
   hosts: world.Hosts,
   recorded: Recorded,
   names: Names,
-): Promise<readonly string[]> {
+): Promise<{ readonly found: readonly string[]; readonly exchange: Recorded }> {
   const { method, host } = recorded;
   const path = translate(recorded.path, names);
   const body =
@@ -124,13 +139,16 @@ async function settle(
     const answer: Answer = await world.ask(hosts, host, method, path, asked);
     const learned: Names = new Map(names);
     const found = differences(recorded, answer, learned);
-    if (found.length === 0) {
+    const awaited = found.filter(
+      (line) => values.record === undefined || /(^|\.)stat(e|us): |^expected/u.test(line),
+    );
+    if (awaited.length === 0 || !repeatable || Date.now() > deadline) {
       for (const [name, value] of learned) names.set(name, value);
-      return [];
-    }
-    if (!repeatable || Date.now() > deadline) {
-      for (const [name, value] of learned) names.set(name, value);
-      return found.map((line) => `${path}: ${line}`);
+      const request = recorded.request === undefined ? undefined : JSON.parse(body ?? '');
+      return {
+        found: found.map((line) => `${path}: ${line}`),
+        exchange: record({ ...recorded, path, request }, answer),
+      };
     }
     await sleep(20);
   }
@@ -161,7 +179,6 @@ function withAddresses(body: string, hosts: world.Hosts): string {
 // Running a real Control Plane against its own recording validates the test itself.
 const binary = process.env.PLAN_LAB_CONTROL_PLANE ?? (await buildStandIn());
 const tools = await buildTools();
-const wanted = process.argv.slice(2);
 const chosen = stories.filter(({ name }) => wanted.length === 0 || wanted.includes(name));
 // Below the range the kernel gives to clients; another run on this machine gets other ports.
 const base = 20_000 + (process.pid % 60) * 200;
@@ -174,7 +191,10 @@ const outcomes = await Promise.all(
       firstPort: base + index * 50,
     });
     try {
-      return await tell(story, hosts, JSON.parse(await readFile(path, 'utf8')));
+      const outcome = await tell(story, hosts, JSON.parse(await readFile(path, 'utf8')));
+      if (values.record !== undefined)
+        await writeFile(values.record, `${JSON.stringify(outcome.exchanges, null, 2)}\n`);
+      return outcome;
     } finally {
       await world.removeHosts(hosts);
     }

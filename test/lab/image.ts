@@ -12,7 +12,7 @@ export type ControlPlane = {
   /** `stand-in`, or the name of a real binary. */
   readonly name: string;
   /** API generation: 0.6 knows no etcd_mode and no reattachment. */
-  readonly generation: '0.6' | '0.9';
+  readonly generation: '0.6' | '1.0';
   /** Tar of a root file system for `docker import`. */
   readonly image: string;
 };
@@ -23,7 +23,7 @@ const cache = fileURLToPath(new URL('../../.cache/lab/', import.meta.url));
  * The real binary that `PLAN_LAB_CONTROL_PLANE` names, or the stand-in in the generation asked for.
  * A real binary's generation is given by `PLAN_LAB_GENERATION`; it has no other.
  */
-export async function controlPlane(generation: '0.6' | '0.9'): Promise<ControlPlane> {
+export async function controlPlane(generation: '0.6' | '1.0'): Promise<ControlPlane> {
   const real = process.env.PLAN_LAB_CONTROL_PLANE;
   if (real !== undefined) return packControlPlane(real);
   const binary = await buildStandIn();
@@ -35,8 +35,8 @@ export async function packControlPlane(real: string): Promise<ControlPlane> {
 }
 
 /** The generation of the real binary under test. */
-export function realGeneration(): '0.6' | '0.9' {
-  return process.env.PLAN_LAB_GENERATION === '0.6' ? '0.6' : '0.9';
+export function realGeneration(): '0.6' | '1.0' {
+  return process.env.PLAN_LAB_GENERATION === '0.6' ? '0.6' : '1.0';
 }
 
 /** Packs the binary, a static shell for debugging, and the directories that a container needs. */

@@ -30,7 +30,7 @@ const usage = `usage: npm run lab [-- [OPTION...] [SCENARIO...]]
   --bench   repeat the measured scenarios and the guide's own commands, print medians and ratios
 PLAN_LAB_CONTROL_PLANE: path of a real Control Plane binary to run instead of the stand-in. Every
 scenario of its generation then runs.
-PLAN_LAB_GENERATION: API generation of that binary (0.6, or 0.9, the default).`;
+PLAN_LAB_GENERATION: API generation of that binary (0.6, or 1.0, the default).`;
 
 function defaultNames(): string {
   return scenarios

@@ -79,7 +79,7 @@ export type Scenario = {
   /** As in `npm run lab -- NAME`. */
   readonly name: string;
   readonly title: string;
-  readonly generation: '0.6' | '0.9';
+  readonly generation: '0.6' | '1.0';
   readonly run: (stage: Stage) => Promise<Outcome>;
 };
 

@@ -21,7 +21,7 @@ export const oneReplaced: Scenario = {
   name: '2',
   title:
     '3 servers, 2 lost, one returns, one and a client are replaced: reattached, removed, joined',
-  generation: '0.9',
+  generation: '1.0',
   run: async (stage) => {
     // A real Control Plane cannot update a database here: it has no Postgres image.
     const database = stage.controlPlane.name === 'stand-in' ? 'db1' : null;

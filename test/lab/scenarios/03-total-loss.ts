@@ -24,7 +24,7 @@ export const totalLoss: Scenario = {
   name: '3',
   extra: true,
   title: 'total loss: a new machine, a saved snapshot, a new Swarm; two disks come back',
-  generation: '0.9',
+  generation: '1.0',
   run: async (stage) => {
     const prepared = await prepare(stage, [...servers(3), client]);
     const { cluster, baseline } = prepared;

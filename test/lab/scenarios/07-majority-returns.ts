@@ -23,7 +23,7 @@ export const majorityReturns: Scenario = {
   extra: true,
   name: '7',
   title: 'the old majority comes back in the middle, twice: no split brain',
-  generation: '0.9',
+  generation: '1.0',
   long: true,
   run: async (stage) => {
     const prepared = await prepare(stage, servers(3));

@@ -9,7 +9,7 @@ import { lose, prepare, recover, type Scenario, servers } from '../stage.ts';
 export const beforeTheIncident: Scenario = {
   name: '8',
   title: 'a bundle compiled before the incident, for a recovery host chosen afterwards',
-  generation: '0.9',
+  generation: '1.0',
   extra: true,
   run: async (stage) => {
     const prepared = await prepare(stage, servers(3));

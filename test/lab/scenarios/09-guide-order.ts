@@ -23,7 +23,7 @@ export const guideOrder: Scenario = {
   extra: true,
   name: '9',
   title: "the guide's own order, databases on several lost hosts: no deadlock",
-  generation: '0.9',
+  generation: '1.0',
   run: async (stage) => {
     const outcome = await loseAndRecover(stage, {
       fill: async (cluster) => {

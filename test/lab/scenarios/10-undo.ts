@@ -18,7 +18,7 @@ import {
 export const undo: Scenario = {
   name: '10',
   title: 'undo after phase 2, 3 and 4: the host is as it was, then recovered',
-  generation: '0.9',
+  generation: '1.0',
   extra: true,
   run: async (stage) => {
     const prepared = await prepare(stage, servers(3));

@@ -78,7 +78,7 @@ type Incident = {
 export const databasesSurvive: Scenario = {
   name: '11',
   title: 'databases survive: writable within seconds of phase 3, and from then on',
-  generation: '0.9',
+  generation: '1.0',
   long: true,
   run: async (stage) => {
     const incident = await causeIncident(stage, 'closed');
@@ -117,7 +117,7 @@ export const databasesSurvive: Scenario = {
 export const databasesWithoutWindow: Scenario = {
   name: '11-0',
   title: 'the same with tokenWindow 0: read-only until each survivor is restarted',
-  generation: '0.9',
+  generation: '1.0',
   extra: true,
   run: async (stage) => {
     const incident = await causeIncident(stage, 'silent');
@@ -155,7 +155,7 @@ export const databasesWithoutWindow: Scenario = {
 export const lateWorker: Scenario = {
   name: '11-late',
   title: "the primary's Swarm worker is late: Docker restarts it, and no commit is lost",
-  generation: '0.9',
+  generation: '1.0',
   extra: true,
   run: async (stage) => {
     const incident = await causeIncident(stage, 'closed');

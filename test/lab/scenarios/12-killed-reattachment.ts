@@ -16,7 +16,7 @@ const moments: readonly { readonly name: string; readonly after: RegExp }[] = [
 export const killedReattachment: Scenario = {
   name: '12',
   title: 'a reattachment killed at its worst moments, and one that finds a stale learner',
-  generation: '0.9',
+  generation: '1.0',
   extra: true,
   run: async (stage) => {
     const killed: string[] = [];

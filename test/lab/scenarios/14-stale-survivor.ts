@@ -26,7 +26,7 @@ export const staleSurvivor: Scenario = {
   name: '14',
   extra: true,
   title: '5 servers, 3 lost; a stale survivor must stop, the fresh one recovers',
-  generation: '0.9',
+  generation: '1.0',
   long: true,
   run: async (stage) => {
     const { prepared, stale, fresh, wrong, right, revisions } = await survivors(stage);

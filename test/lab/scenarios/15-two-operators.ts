@@ -32,7 +32,7 @@ const survivors = ['host-1', 'host-2'] as const;
 export const twoOperatorsInTurn: Scenario = {
   name: '15',
   title: 'two operators, two bundles, one after the other: the second one must stop',
-  generation: '0.9',
+  generation: '1.0',
   extra: true,
   run: (stage) =>
     withTwoOperators(stage, async (first, second) => {
@@ -46,7 +46,7 @@ export const twoOperatorsInTurn: Scenario = {
 export const twoOperatorsTogether: Scenario = {
   name: '15-together',
   title: 'two operators, two bundles, in the same second: one cluster at most',
-  generation: '0.9',
+  generation: '1.0',
   extra: true,
   long: true,
   run: (stage) =>

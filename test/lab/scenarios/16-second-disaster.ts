@@ -18,7 +18,7 @@ export const secondDisaster: Scenario = {
   name: '16',
   extra: true,
   title: 'a second disaster after a closed recovery: the same bundle, no option',
-  generation: '0.9',
+  generation: '1.0',
   long: true,
   run: async (stage) => {
     const prepared = await prepare(stage, servers(3));

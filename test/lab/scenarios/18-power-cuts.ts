@@ -29,7 +29,7 @@ const moments: readonly { readonly name: string; readonly after: RegExp }[] = [
 export const powerCuts: Scenario = {
   name: '18',
   title: 'power cut of the recovery host at moments of phase 1: nothing is lost, no secret is left',
-  generation: '0.9',
+  generation: '1.0',
   extra: true,
   run: async (stage) => {
     const prepared = await prepare(stage, servers(3));

@@ -23,7 +23,7 @@ export const freshest: Scenario = {
   name: '19',
   title:
     '5 servers, 3 lost, one survivor stale: triage.sh finds the fresh one, recover.sh the rest',
-  generation: '0.9',
+  generation: '1.0',
   extra: true,
   long: true,
   run: async (stage) => {

@@ -10,7 +10,7 @@ const states = { 'host-2': 'returning', 'host-3': 'returning' } as const;
 export const packedTools: Scenario = {
   name: '22',
   title: '3 servers, 2 lost, both return: packed for each host, with its own tools',
-  generation: '0.9',
+  generation: '1.0',
   extra: true,
   run: async (stage) => {
     const prepared = await prepare(stage, servers(3), {

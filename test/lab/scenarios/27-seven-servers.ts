@@ -7,7 +7,7 @@ import { lose, prepare, recover, type Scenario, servers } from '../stage.ts';
 export const sevenServers: Scenario = {
   name: '27',
   title: '7 servers, 4 lost: all are reattached, none is told to remove itself',
-  generation: '0.9',
+  generation: '1.0',
   extra: true,
   long: true,
   run: async (stage) => {

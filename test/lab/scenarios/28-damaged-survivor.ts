@@ -31,7 +31,7 @@ import {
 export const damagedSurvivor: Scenario = {
   name: '28',
   title: 'a damaged survivor, two new machines, and the next stack deploy',
-  generation: '0.9',
+  generation: '1.0',
   extra: true,
   long: true,
   run: async (stage) => {

@@ -31,7 +31,7 @@ const restoreOptions = (archive: string, key: string): readonly string[] => [
 export const encryptedBackup: Scenario = {
   name: '29',
   title: 'total loss, from an encrypted off-host backup, on new addresses; one host never returns',
-  generation: '0.9',
+  generation: '1.0',
   extra: true,
   run: async (stage) => {
     const { cluster, baseline } = await prepare(stage, servers(3));

@@ -18,7 +18,7 @@ const specs = servers(3).map((spec) => ({
 export const ordinarySite: Scenario = {
   name: '30',
   title: 'host names, public addresses behind NAT, and the Swarm on another network',
-  generation: '0.9',
+  generation: '1.0',
   extra: true,
   run: async (stage) => {
     const names = specs.map(

@@ -15,7 +15,7 @@ const node = { name: 'n1', port, host_ids: ['host-1', 'host-2'] };
 export const staleBackup: Scenario = {
   name: '31',
   title: 'a backup from before a failover: the instance with the newest rows becomes the primary',
-  generation: '0.9',
+  generation: '1.0',
   extra: true,
   long: true,
   standInOnly: true,

@@ -14,7 +14,7 @@ const hosts = ['host-1', 'host-2', 'host-3'];
 export const manyDatabases: Scenario = {
   name: '32',
   title: 'a host is replaced under 5 and under 20 databases: the overhead grows linearly',
-  generation: '0.9',
+  generation: '1.0',
   extra: true,
   long: true,
   standInOnly: true,

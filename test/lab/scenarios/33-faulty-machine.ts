@@ -25,7 +25,7 @@ import {
 export const faultyMachine: Scenario = {
   name: '33',
   title: 'another host name, a read-only disk and a wrong clock are named before anything changes',
-  generation: '0.9',
+  generation: '1.0',
   extra: true,
   run: bootWithFaults,
 };

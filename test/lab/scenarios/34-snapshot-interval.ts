@@ -15,7 +15,7 @@ import {
 export const snapshotInterval: Scenario = {
   name: '34',
   title: 'the cost of a short snapshot interval with 300 services, and the revival after it',
-  generation: '0.9',
+  generation: '1.0',
   extra: true,
   run: measureIntervals,
 };

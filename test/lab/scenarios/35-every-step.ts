@@ -28,7 +28,7 @@ export const everyStep: readonly Scenario[] = [
   {
     name: '35',
     title: 'a power cut at every step of a recovery in which both hosts return',
-    generation: '0.9',
+    generation: '1.0',
     extra: true,
     long: true,
     run: (stage) => cutAtEveryStep(stage, []),
@@ -36,7 +36,7 @@ export const everyStep: readonly Scenario[] = [
   {
     name: '35-replaced',
     title: 'a power cut at every step of a recovery in which both hosts are replaced',
-    generation: '0.9',
+    generation: '1.0',
     extra: true,
     long: true,
     run: (stage) => cutAtEveryStep(stage, twoOfThree),

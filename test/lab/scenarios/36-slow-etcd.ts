@@ -14,7 +14,7 @@ const installSlowEtcd = `mkdir ${slowTools} && cd ${slowTools}
 export const slowEtcd: Scenario = {
   name: '36',
   title: 'etcd needs 180 s to start: the printed commands alone finish the recovery',
-  generation: '0.9',
+  generation: '1.0',
   extra: true,
   run: async (stage) => {
     const outcome = await loseAndRecover(stage, {

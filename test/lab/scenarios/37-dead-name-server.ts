@@ -35,7 +35,7 @@ const dropSession = `cd /root/recovery && mkfifo /tmp/keyboard
 export const deadNameServer: Scenario = {
   name: '37',
   title: 'host names, a dead first name server, and an SSH session that drops during phase 1',
-  generation: '0.9',
+  generation: '1.0',
   extra: true,
   run: async (stage) => {
     const { prefix } = stage.network;

@@ -50,7 +50,7 @@ export const losses: readonly Scenario[] = [
   {
     name: '1',
     title: '3 servers, 2 lost, both return with their disks: reattached',
-    generation: '0.9',
+    generation: '1.0',
     extra: true,
     run: (stage) => loseAndRecover(stage, { ...withDatabase, late: true, story: { dryRun: true } }),
   },
@@ -64,7 +64,7 @@ export const losses: readonly Scenario[] = [
   {
     name: '4',
     title: '4 servers, 2 lost (an even number); a survivor is reattached too',
-    generation: '0.9',
+    generation: '1.0',
     extra: true,
     run: (stage) => loseAndRecover(stage, { specs: servers(4), lost: ['host-3', 'host-4'] }),
   },
@@ -72,7 +72,7 @@ export const losses: readonly Scenario[] = [
     name: '5',
     extra: true,
     title: '5 servers, 3 lost, 2 clients, 1 lost; a space in the path, other ports',
-    generation: '0.9',
+    generation: '1.0',
     long: true,
     run: (stage) => loseThree(stage, {}),
   },
@@ -86,21 +86,21 @@ export const losses: readonly Scenario[] = [
   {
     name: '6',
     title: "Swarm's quorum kept: 5 managers, 3 of them server hosts, 2 servers lost",
-    generation: '0.9',
+    generation: '1.0',
     extra: true,
     run: keepSwarm,
   },
   {
     name: '13',
     title: '3 servers, 2 lost, and the recovery host rebooted before phase 1',
-    generation: '0.9',
+    generation: '1.0',
     extra: true,
     run: rebootFirst,
   },
   {
     name: '17',
     title: 'a host that never returns: removed, closed with the two voters that are left',
-    generation: '0.9',
+    generation: '1.0',
     extra: true,
     run: removeForGood,
   },
@@ -108,7 +108,7 @@ export const losses: readonly Scenario[] = [
     extra: true,
     name: '20',
     title: '3 servers, 2 lost, both return: nothing but recover.sh, four logins',
-    generation: '0.9',
+    generation: '1.0',
     run: async (stage) => {
       const outcome = await loseAndRecover(stage, { ...withDatabase, story: { recover: true } });
       if (outcome.logIns !== 4) throw new Error(`${outcome.logIns} logins instead of 4`);
@@ -118,7 +118,7 @@ export const losses: readonly Scenario[] = [
   {
     name: '21',
     title: 'the second voter is lost in the middle of a recovery: the late writes are kept',
-    generation: '0.9',
+    generation: '1.0',
     extra: true,
     long: true,
     run: loseInTheMiddle,
@@ -126,7 +126,7 @@ export const losses: readonly Scenario[] = [
   {
     name: '23',
     title: 'the Docker of a returning host has to be restarted: its script says so',
-    generation: '0.9',
+    generation: '1.0',
     extra: true,
     run: failToRejoin,
   },

@@ -111,7 +111,7 @@ async function buildCluster(state: State, keep: boolean, hasRegions: boolean): P
     await dockerEngine('current'),
     keep,
   );
-  const stage = stageOf({ network, controlPlane: await controlPlane('0.9') }, lane);
+  const stage = stageOf({ network, controlPlane: await controlPlane('1.0') }, lane);
   stage.note('== building a cluster');
   const cluster = await createSpockCluster(stage, hasRegions ? regionalHosts : undefined);
   await Promise.all(listDatabases(cluster).map((database) => createDatabase(cluster, database)));

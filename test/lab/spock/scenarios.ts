@@ -31,7 +31,7 @@ export const spockScenarios: readonly Scenario[] =
     : [...situations, ...promotions, ...replacements].map((situation) => ({
         name: `40-${situation.name}`,
         title: `Spock databases under continuous writes: ${situation.name}`,
-        generation: '0.9',
+        generation: '1.0',
         extra: true,
         run: (stage) => runSituation(stage, situation),
       }));

@@ -39,6 +39,7 @@ var (
 	errNotModifiable = apiError{
 		"database_not_modifiable", "the target database is not modifiable in its current state",
 	}
+	errAlreadyInCluster = apiError{"host_already_in_cluster", "this host is already part of a cluster"}
 	errInvalidToken     = apiError{"invalid_join_token", "the given join token is invalid"}
 	errHostNotFound     = apiError{"not_found", "no host found with the given ID"}
 	errTaskNotFound     = apiError{"not_found", "no task found with the given ID"}
@@ -49,6 +50,7 @@ var errorStatus = map[string]int{
 	"cluster_already_initialized": http.StatusConflict,
 	"cluster_not_initialized":     http.StatusConflict,
 	"database_not_modifiable":     http.StatusConflict,
+	"host_already_in_cluster":     http.StatusConflict,
 	"invalid_input":               http.StatusBadRequest,
 	"invalid_join_token":          http.StatusUnauthorized,
 	"not_found":                   http.StatusNotFound,

@@ -37,12 +37,24 @@ func (p *api) table() []route {
 	}, p.hostRoutes(), p.databaseRoutes())
 }
 
-// version answers at all times, also uninitialised and without quorum. A self-built real one says
-// (devel) too: the generation shows in the shapes, not in this.
+// version answers at all times, also uninitialised and without quorum. The releases before 1.0 were
+// recorded from builds without a git tag, which say (devel).
 func (p *api) version(exchange) (answer, error) {
+	version := "(devel)"
+	if p.app.settings.latest {
+		version = "v1.0.0"
+	}
 	return ok(map[string]any{
-		"version": "(devel)", "revision": "", "revision_time": "", "arch": runtime.GOARCH,
+		"version": version, "revision": "", "revision_time": "", "arch": runtime.GOARCH,
 	})
+}
+
+// alreadyInitialised is the refusal of a second init or join, which 1.0 has renamed.
+func (p *api) alreadyInitialised() error {
+	if p.app.settings.latest {
+		return errAlreadyInCluster
+	}
+	return errInitialised
 }
 
 func (p *api) isInitialised() bool {
@@ -54,7 +66,7 @@ func (p *api) isInitialised() bool {
 // initCluster makes a cluster of this host. It is a GET with side effects, as in the real API.
 func (p *api) initCluster(e exchange) (answer, error) {
 	if p.isInitialised() {
-		return answer{}, errInitialised
+		return answer{}, p.alreadyInitialised()
 	}
 	node := p.app.node
 	if err := node.start(context.Background()); err != nil {
@@ -174,7 +186,7 @@ func texts(value any) []string {
 // host is a settled voter with its record and status written.
 func (p *api) joinCluster(e exchange) (answer, error) {
 	if p.isInitialised() {
-		return answer{}, errInitialised
+		return answer{}, p.alreadyInitialised()
 	}
 	reply, err := p.askToJoin(e.body)
 	if err != nil {

@@ -25,10 +25,12 @@ func (p *api) hosts(e exchange) (answer, error) {
 	return ok(map[string]any{"hosts": hosts})
 }
 
-// host answers an unknown id with 500: the real one does not translate that error.
+// host answers an unknown id with 500 before 1.0, which did not translate that error.
 func (p *api) host(e exchange) (answer, error) {
 	host, err := p.app.getHost(e.Context(), e.parameters["host"])
-	if err != nil {
+	if errors.Is(err, errNotFound) && p.app.settings.latest {
+		return answer{}, errHostNotFound
+	} else if err != nil {
 		return answer{}, err
 	}
 	return ok(host)
@@ -36,7 +38,7 @@ func (p *api) host(e exchange) (answer, error) {
 
 // deleteHost checks, strips the host from the specs of its databases one by one, and starts the
 // removal. force skips only the check for instances. A failure at the second database leaves the
-// first one modifying, as in the real one.
+// first one modifying, as in the real one. Since 1.0, every other modifiable database is updated too.
 func (p *api) deleteHost(e exchange) (answer, error) {
 	ctx, a, id := e.Context(), p.app, e.parameters["host"]
 	if id == a.settings.hostID {
@@ -51,16 +53,22 @@ func (p *api) deleteHost(e exchange) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
-	databases = slices.DeleteFunc(databases, func(one database) bool {
-		return !slices.ContainsFunc(one.instances, func(instance storedInstance) bool {
+	isOnHost := func(one database) bool {
+		return slices.ContainsFunc(one.instances, func(instance storedInstance) bool {
 			return instance.HostID == id
 		})
-	})
-	if e.URL.Query().Get("force") != "true" && len(databases) > 0 {
+	}
+	if e.URL.Query().Get("force") != "true" && slices.ContainsFunc(databases, isOnHost) {
 		return answer{}, invalidInput("cannot remove host with running instances")
 	}
+	databases = slices.DeleteFunc(databases, func(one database) bool {
+		return !isOnHost(one) && !(a.settings.latest && one.modifiable())
+	})
 	for _, one := range databases {
-		changed, found := one.spec.without(id)
+		changed, found := one.spec, true
+		if isOnHost(one) {
+			changed, found = one.spec.without(id)
+		}
 		if !found {
 			return answer{}, fmt.Errorf("%s host id not found/removed", id)
 		}

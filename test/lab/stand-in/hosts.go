@@ -17,9 +17,10 @@ const (
 )
 
 const (
-	postgresNewer = "18.4"
-	postgresOlder = "18.1"
-	spockVersion  = "5"
+	postgresLatest = "18.7"
+	postgresNewer  = "18.4"
+	postgresOlder  = "18.1"
+	spockVersion   = "5"
 )
 
 // storedHost is a host's record, written by the host itself.
@@ -161,6 +162,9 @@ func (a *app) describeHost(record storedHost, status storedStatus) map[string]an
 		}
 	}
 	version := map[string]any{"postgres_version": a.postgresVersion(), "spock_version": spockVersion}
+	if a.settings.latest {
+		version["stability"] = "stable"
+	}
 	described := map[string]any{
 		"id":           record.ID,
 		"orchestrator": record.Orchestrator,
@@ -192,6 +196,9 @@ func (a *app) postgresVersion() string {
 	if a.settings.older {
 		return postgresOlder
 	}
+	if a.settings.latest {
+		return postgresLatest
+	}
 	return postgresNewer
 }
 
@@ -208,14 +215,19 @@ func (a *app) getHost(ctx context.Context, id string) (map[string]any, error) {
 	return a.describeHost(record, status), nil
 }
 
-// removeHost is the last step of a removal: etcd member, credentials, record and status.
-func (a *app) removeHost(ctx context.Context, client *clientv3.Client, id string) error {
+// removeFromEtcd takes a host's etcd member and credentials away.
+func removeFromEtcd(ctx context.Context, client *clientv3.Client, id string) error {
 	if err := removeMember(ctx, client, id); err != nil {
 		return fmt.Errorf("failed to remove host from etcd: %w", err)
 	}
 	if err := removeCredentials(ctx, client, id); err != nil {
 		return fmt.Errorf("failed to remove host from etcd: %w", err)
 	}
+	return nil
+}
+
+// removeRecord is the last step of a removal, after which the API no longer lists the host.
+func removeRecord(ctx context.Context, client *clientv3.Client, id string) error {
 	for _, key := range []string{hostPrefix + id, statusPrefix + id} {
 		if err := remove(ctx, client, key); err != nil {
 			return fmt.Errorf("failed to remove host from host service: %w", err)

@@ -1,5 +1,5 @@
 // The stand-in Control Plane: test equipment for the lab. It embeds a real etcd the way the
-// Control Plane does and answers its HTTP API in both generations, so that recovery scripts can be
+// Control Plane does and answers its HTTP API as three generations do, so that recovery scripts can be
 // executed against a cluster that really loses its quorum. It is configured by the PGEDGE_
 // environment of the real one; PLAN_LAB_* variables are this program's own (see settings.go).
 package main

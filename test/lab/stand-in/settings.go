@@ -24,6 +24,7 @@ const (
 type settings struct {
 	hostID, dataDir     string
 	older               bool // the generation before v0.7.0
+	latest              bool // v1.0.0, as opposed to the releases before it
 	systemd             bool // the orchestrator; otherwise Swarm
 	hostname            string
 	addresses           []string // peer addresses; one in the older generation
@@ -66,7 +67,7 @@ type etcdServerConfig struct {
 	PeerPort   int    `json:"peer_port,omitempty"`
 }
 
-// loadSettings reads the environment and generated.config.json. PLAN_LAB_GENERATION is 0.6 or 0.9
+// loadSettings reads the environment and generated.config.json. PLAN_LAB_GENERATION is 0.6, 0.9 or 1.0
 // (default); the other PLAN_LAB_ variables are test hooks, read where they act (hook).
 func loadSettings() (*settings, error) {
 	s := &settings{
@@ -83,12 +84,14 @@ func loadSettings() (*settings, error) {
 		environmentMode:  os.Getenv("PGEDGE_ETCD_MODE"),
 		stopGraceSeconds: 30,
 	}
-	switch generation := environment("PLAN_LAB_GENERATION", "0.9"); generation {
+	switch generation := environment("PLAN_LAB_GENERATION", "1.0"); generation {
 	case "0.6":
 		s.older = true
 	case "0.9":
+	case "1.0":
+		s.latest = true
 	default:
-		return nil, fmt.Errorf("PLAN_LAB_GENERATION: %q is neither 0.6 nor 0.9", generation)
+		return nil, fmt.Errorf("PLAN_LAB_GENERATION: %q is not 0.6, 0.9 or 1.0", generation)
 	}
 	if s.dataDir == "" {
 		return nil, errors.New("data_dir cannot be empty")

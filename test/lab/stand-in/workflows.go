@@ -234,11 +234,34 @@ func (a *app) runWorkflow(ctx context.Context, flow workflow, wait time.Duration
 	}
 }
 
-// runRemoveHost waits for the updates of all databases of the host, then takes the host out.
+// runRemoveHost updates the databases, and deletes the host's record only if all of that has worked.
+// Since 1.0, the host leaves etcd before those updates, so a failure leaves a record without a member.
 func (a *app) runRemoveHost(ctx context.Context, flow workflow) error {
 	if err := a.advance(ctx, flow, taskRunning, nil); err != nil {
 		return err
 	}
+	update := func() error { return a.runUpdates(ctx, flow) }
+	leaveEtcd := func() error {
+		pause(ctx, removalWork)
+		return removeFromEtcd(ctx, a.node.client, flow.Target)
+	}
+	forget := func() error { return removeRecord(ctx, a.node.client, flow.Target) }
+	stages := []func() error{update, leaveEtcd, forget}
+	if a.settings.latest {
+		stages = []func() error{leaveEtcd, update, forget}
+	}
+	for _, stage := range stages {
+		if err := stage(); errors.Is(err, errStopped) {
+			return errStopped
+		} else if err != nil {
+			return errors.Join(err, a.advance(ctx, flow, taskFailed, err))
+		}
+	}
+	return a.advance(ctx, flow, taskCompleted, nil)
+}
+
+// runUpdates runs the updates of a host's removal side by side, and waits for all of them.
+func (a *app) runUpdates(ctx context.Context, flow workflow) error {
 	failures := make([]error, len(flow.Updates))
 	var group sync.WaitGroup
 	for i, update := range flow.Updates {
@@ -250,18 +273,7 @@ func (a *app) runRemoveHost(ctx context.Context, flow workflow) error {
 		})
 	}
 	group.Wait()
-	err := errors.Join(failures...)
-	if errors.Is(err, errStopped) {
-		return errStopped
-	}
-	if err == nil {
-		pause(ctx, removalWork)
-		err = a.removeHost(ctx, a.node.client, flow.Target)
-	}
-	if err != nil {
-		return errors.Join(err, a.advance(ctx, flow, taskFailed, err))
-	}
-	return a.advance(ctx, flow, taskCompleted, nil)
+	return errors.Join(failures...)
 }
 
 // advance moves the workflow's task on, if the API shows one.

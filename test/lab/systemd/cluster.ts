@@ -57,7 +57,7 @@ export async function createSystemdCluster(
     const mode = number > servers ? 'client' : 'server';
     hosts.push(await createHost(network, number, mode, options));
   }
-  const controlPlane = { name: binary, generation: '0.9', image: '' } as const;
+  const controlPlane = { name: binary, generation: '1.0', image: '' } as const;
   const swarmSettings = {
     extras: [],
     environment: {},
