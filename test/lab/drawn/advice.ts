@@ -2,6 +2,7 @@
 
 import { chmod } from 'node:fs/promises';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { addOptions, formatStep, type Rule } from '../../../compiler/drill/operator/operator.ts';
 import { getClosingLine } from '../../../compiler/drill/operator/rules.ts';
 import { hostOf, waitHealthy } from '../cluster.ts';
@@ -9,10 +10,13 @@ import { sharedFolderOf } from '../machines.ts';
 import type { Incident } from '../spock/incident.ts';
 import { type Loss, listHostsWith } from './draw.ts';
 import { lockedFolder } from './history.ts';
+import { getDatabase } from './observe.ts';
 
 export function listDrawnRules(incident: Incident, loss: Loss): readonly Rule[] {
   return [
     startHostsWithQuorum(incident, loss),
+    attendToSilentHosts(incident, loss),
+    startStoppedInstance(incident),
     moveToFresherServer,
     restoreOrDelete,
     verifyOnOtherHosts(incident),
@@ -41,6 +45,42 @@ function startHostsWithQuorum(incident: Incident, loss: Loss): Rule {
     return 'quorum returned';
   };
 }
+
+/** A host that is off gets its power back. One that is on, and still silent, gets one run of recover.sh. */
+function attendToSilentHosts({ cluster, access, attempt }: Incident, loss: Loss): Rule {
+  const visited = new Set<string>();
+  return async ({ step, output }) => {
+    const named = /Fix: wait for (\S+) to start, or run recover\.sh there/u.exec(output)?.[1];
+    const hosts = (named?.split(',') ?? []).filter(
+      (id) => !visited.has(id) && !listHostsWith(loss, 'replaced', 'retired').includes(id),
+    );
+    for (const id of hosts) {
+      visited.add(id);
+      if (hostOf(cluster, id).machine.power.pid === null) await access.powerOn([id]);
+      await waitHealthy(cluster, hostOf(cluster, step.host), [id], 45).catch(() =>
+        attempt(id, 'bash recover.sh --yes'),
+      );
+    }
+    return hosts.length > 0 ? [step] : undefined;
+  };
+}
+
+/** The owner starts the instance that they had stopped, if a new node has no other source. */
+function startStoppedInstance({ cluster, commands, type }: Incident): Rule {
+  return async ({ step, output }) => {
+    const database = /database (\S+) has no running instance to copy from/u.exec(output)?.[1];
+    if (database === undefined || hasStartedInstance(commands)) return undefined;
+    const { instances } = await getDatabase(cluster, step.host, database);
+    const url = `http://${hostOf(cluster, step.host).machine.address}:3000/v1/databases/${database}`;
+    for (const { id } of instances)
+      await type(step.host, `curl -sS -X POST '${url}/instances/${id}/start-instance?force=true'`);
+    await sleep(30_000);
+    return [step];
+  };
+}
+
+export const hasStartedInstance = (commands: Incident['commands']): boolean =>
+  commands.some(({ command }) => command.includes('/start-instance'));
 
 const moveToFresherServer: Rule = ({ step, output }) => {
   const host = /Fix: recover on (\S+) with its/u.exec(output)?.[1];

@@ -6,6 +6,7 @@ import { ordinaryLoad } from '../spock/ordinary.ts';
 import { directory } from '../spock/recovery.ts';
 import type { Stage } from '../stage.ts';
 import type { State } from '../state.ts';
+import { hasStartedInstance } from './advice.ts';
 import {
   type Draw,
   describeEvent,
@@ -128,7 +129,9 @@ async function playLoss(platform: Platform, incident: Incident, draw: Draw): Pro
   };
   // The API does not disable the unit of an instance that it stops, so systemd starts that instance at the next boot.
   const stopped = history
-    .flatMap((event) => (event.kind === 'stop' ? [event.instance] : []))
+    .flatMap((event) =>
+      event.kind === 'stop' && !hasStartedInstance(commands) ? [event.instance] : [],
+    )
     .filter(
       ({ host }) =>
         loss.fates[host] === undefined ||
