@@ -114,7 +114,8 @@ export async function installSystem(
   await linkOn(machine, '/usr/bin/docker', '/nonexistent');
   if (postgresPrefix !== undefined) {
     await linkOn(machine, layouts[distribution].programs, `${postgresPrefix}/bin`);
-    for (const name of ['patroni', 'pgbackrest'])
+    // The Control Plane looks for pg_dumpall on the PATH, where this computer may have an older one.
+    for (const name of ['patroni', 'pgbackrest', 'pg_dumpall'])
       await linkOn(machine, `/usr/bin/${name}`, `${postgresPrefix}/bin/${name}`);
   }
 }
