@@ -107,17 +107,18 @@ def sequence_drift: rebuilt_nodes as $node
           + "SELECT setval(\($name | literal), greatest(\($highest))::bigint + \($rank)00000000);" | unreplicated)}
     end;
 
-# Returns the SQL that moves the sequence $name past its position on every node: by a million values, or by 1% of its
-# remaining values if that is less. The margin covers the values that other nodes use until the statement has run.
+# Returns the SQL that moves the sequence $name past its position on every node: by a million values, or by 1%
+# of its remaining values if that is less. The margin covers what other nodes use until the statement has run.
 def advance_past_all_nodes($name): [.metadata[].sequences[$name] | values] as $copies
-  | (if $copies[0].increment | startswith("-") then ["least", "seqmin"] else ["greatest", "seqmax"] end) as [$furthest, $bound]
+  | (if $copies[0].increment | startswith("-") then ["least", "seqmin"] else ["greatest", "seqmax"] end)
+    as [$furthest, $bound]
   | "SELECT setval(seqrelid, (used + seqincrement * least(1000000, div(\($bound) - used, seqincrement * 100.0)))::bigint) "
     + "FROM pg_sequence, CAST(\($furthest)(\($copies | map(.next) | join(", "))) AS numeric) AS used "
     + "WHERE seqrelid = \($name | literal)::regclass;";
 
-# Finds the sequences that the lost node had in replication sets, and the rebuilt node does not. Spock overwrites the
-# subscribers' sequence with the published value, even if that moves it backwards. Applications may have used the
-# sequence on another node since the loss, so it is advanced first.
+# Finds the sequences that the lost node had in replication sets, and the rebuilt node does not. Spock
+# overwrites the subscribers' sequence with the published value, even if that moves it backwards. Applications
+# may have used the sequence on another node since the loss, so it is advanced first.
 def published_sequence_drift: rebuilt_nodes as $node
   | (.metadata[$node].sequences | to_entries[]) as {key: $name, value: $now}
   | (saved_value($node; .sequences[$name].sets) - $now.sets) as $sets | select($sets != [])
@@ -126,12 +127,13 @@ def published_sequence_drift: rebuilt_nodes as $node
     sql: ([advance_past_all_nodes($name),
       ($sets[] | "SELECT spock.repset_add_seq(\(literal), \($name | literal), true);")] | join(" "))};
 
-# Finds the sequences that another node publishes, and that are behind on the node that is being completed. Spock does
-# not copy their values, and sends the next one only when the sequence has advanced. A subscriber may lag behind at any
-# time, so this is not checked once the node is complete.
+# Finds the sequences that another node publishes, and that are behind on the node that is being completed.
+# Spock does not copy their values, and sends the next one only when the sequence has advanced. A subscriber may
+# lag behind at any time, so this is not checked once the node is complete.
 def received_sequence_drift: (.rebuilt as $node | select(.metadata[$node // ""]) | $node) as $node
   | (.metadata[$node].sequences | to_entries[]) as {key: $name, value: $now}
-  | select(any(.metadata[original_nodes].sequences[$name] | select(.sets[0]); . as $theirs | $now | is_behind($theirs)))
+  | select(any(.metadata[original_nodes].sequences[$name] | select(.sets[0]);
+    . as $theirs | $now | is_behind($theirs)))
   | {$node, kind: "published sequence", is_certain: true, sql: advance_past_all_nodes($name),
     text: "the sequence \($name) on \($node) is behind the node that replicates it"};
 

@@ -50,7 +50,8 @@ WITH schemas AS (
     UNION ALL SELECT name, 'list of columns', string_agg(quote_ident(attname), ', ' ORDER BY attnum)
     FROM relations JOIN pg_attribute ON attrelid = id AND attnum > 0 WHERE relkind = 'v' GROUP BY name
     UNION ALL SELECT name, format('identity of column %I', attname), CASE attidentity WHEN 'a' THEN 'ALWAYS' ELSE 'BY DEFAULT' END
-    FROM relations JOIN pg_attribute ON attrelid = id AND attidentity <> '' AND NOT attisdropped WHERE NOT relispartition
+    FROM relations JOIN pg_attribute ON attrelid = id AND attidentity <> '' AND NOT attisdropped
+    WHERE NOT relispartition
     UNION ALL SELECT name, format('column %I', attname), concat_ws(' ', format_type(atttypid, atttypmod),
       'COLLATE ' || nullif(nullif(attcollation, 0), 100)::regcollation, CASE WHEN attnotnull THEN 'NOT NULL' END,
       CASE attgenerated WHEN '' THEN 'DEFAULT ' ELSE 'GENERATED AS ' END || translate(pg_get_expr(adbin, adrelid), '()', ''))
@@ -94,7 +95,8 @@ WITH schemas AS (
       CASE provolatile WHEN 'i' THEN 'IMMUTABLE' WHEN 's' THEN 'STABLE' ELSE 'VOLATILE' END,
       CASE WHEN proisstrict THEN 'STRICT' END, CASE WHEN proleakproof THEN 'LEAKPROOF' END,
       CASE WHEN prosecdef THEN 'SECURITY DEFINER of ' || proowner::regrole END) FROM routines
-    UNION ALL SELECT name, 'default', translate(pg_get_expr(typdefaultbin, 0), '()', '') FROM types WHERE typdefaultbin IS NOT NULL
+    UNION ALL SELECT name, 'default', translate(pg_get_expr(typdefaultbin, 0), '()', '')
+    FROM types WHERE typdefaultbin IS NOT NULL
     UNION ALL SELECT name, 'constraint NOT NULL', 'present' FROM types WHERE typnotnull
     UNION ALL SELECT name, NULL, coalesce((SELECT string_agg(quote_literal(enumlabel), ', ' ORDER BY enumsortorder)
       FROM pg_enum WHERE enumtypid = types.oid), format_type(typbasetype, typtypmod)) FROM types

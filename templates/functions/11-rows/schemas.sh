@@ -26,9 +26,9 @@ read_schema_differences() {
 # The warning keeps the database from being `ok` once the record of the missed commits is gone.
 save_warnings_of_missed_ddl() {
   local database="$1"
-  local file="${SCRATCH}/comparison.${database}"
+  local verdict_file="${SCRATCH}/comparison.${database}.verdict.json"
   local warnings saved text verdict
-  warnings=$(jq_describe_missed_ddl -r "${file}.plan.json")
+  warnings=$(jq_describe_missed_ddl -r "${SCRATCH}/comparison.${database}.plan.json")
   if [[ -z "${warnings}" ]]; then return 0; fi
   saved=$(get_missing_rows_warnings "${database}")
   while IFS= read -r text; do
@@ -37,6 +37,6 @@ save_warnings_of_missed_ddl() {
   done <<<"${warnings}"
   # A new warning would make the next run compare all tables again, so record that this comparison has covered it.
   saved=$(get_missing_rows_warnings "${database}")
-  verdict=$(jq -c --arg notes "${saved}" '.notes = $notes' "${file}.verdict.json")
-  echo "${verdict}" >"${file}.verdict.json"
+  verdict=$(jq -c --arg notes "${saved}" '.notes = $notes' "${verdict_file}")
+  echo "${verdict}" >"${verdict_file}"
 }

@@ -8,7 +8,7 @@ def has_closing_rule: any(.pg_hba_conf[]?; . == closing_rule);
 # list in etcd, $record.closed. A node stays on it until the update that opens the node has succeeded.
 def list_closed_nodes($record): [.spec.nodes[] | select(has_closing_rule or IN(.name; $record.closed[]?)).name];
 
-# Reads a spec, and returns the nodes that cannot be closed. With the setting hba_file, Postgres reads the user's own
-# file instead of the one that gets the closing rule.
+# Reads a spec, and returns the nodes that cannot be closed. With the setting hba_file, Postgres reads the
+# user's own file instead of the one that gets the closing rule.
 def list_nodes_with_own_hba_file: .postgresql_conf as $inherited
   | .nodes[] | select($inherited + .postgresql_conf // {} | any(keys[]; ascii_downcase == "hba_file"));

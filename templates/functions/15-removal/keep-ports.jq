@@ -4,7 +4,8 @@
 
 # Returns {service_id, host_id, port} for each instance of a service. On systemd, only its unit records the port.
 def list_service_ports:
-  (to_entries[] | select(.key | endswith(".service_instance_spec")).value[] | {host_id, port} + (.service_spec | {service_id})),
+  (to_entries[] | select(.key | endswith(".service_instance_spec")).value[]
+    | {host_id, port} + (.service_spec | {service_id})),
   (.["systemd.service_instance"][]? as {$service_id, $host_id, $unit_name}
     | .["systemd.unit"][]? | select(.name == $unit_name).options[]
     | select(.Section == "X-pgEdge" and .Name == "Port") | {$service_id, $host_id, port: (.Value | tonumber)});

@@ -39,8 +39,9 @@ def not_inspected_rules:
     "this script could not inspect the database"; "plan-recovery/log has the details. Run this script again"),
   rule("not-in-backup"; "broken"; .blocker == "not in backup"; .advice; empty);
 
-# Whether each instance is either available according to the API, or `unknown`, and at least one is unknown. The API says
-# `unknown` if its last report on an instance is over 10 s old. That makes the database "degraded", even if Postgres is fine.
+# Whether each instance is either available according to the API, or `unknown`, and at least one is unknown.
+# The API says `unknown` if its last report on an instance is over 10 s old. That makes the database "degraded",
+# even if Postgres is fine.
 def has_only_stale_reports: [.instances[].status] - ["available", "backing_up"] | unique == ["unknown"];
 
 # Reports an instance that works, but on which the Control Plane has no recent report.
@@ -54,8 +55,8 @@ def stale_report_rules: .instances[] | rule("report-stale"; "to do"; .state and 
 def database_rules:
   first(
     rule("database-had-failed"; "excused"; had_failed; "the database had failed before the recovery"; empty),
-    rule("database-state"; "broken";
-      .state != "available" and (.state != "degraded" or (all(.instances[]; .state) and (has_only_stale_reports | not)));
+    rule("database-state"; "broken"; .state != "available"
+      and (.state != "degraded" or (all(.instances[]; .state) and (has_only_stale_reports | not)));
       "the database is \(.state)"; "see GET /v1/databases/\(.id)/tasks")),
   (select(had_failed | not).services[] | rule("service-down"; "broken"; .state != "running";
     "service \(.id) is \(.state)"; "check its log on \(.host)"));
@@ -80,7 +81,7 @@ def unreachable_instance_rules($db): first(
   rule("instance-down"; "broken"; true;
     "\(.id) is \(.status)\(if .error then " (\(.error))" else "" end)"; "check Patroni on \(.host)"));
 
-# Gives the reason why Postgres has rejected one of the queries. Other rules report the check that has failed with it.
+# Gives the reason why Postgres has rejected a query. Other rules report the check that has failed with it.
 def rejection_rules: .instances[]? | rule("query-rejected"; "unknown"; .rejection; .rejection; empty);
 
 # Checks that the Patroni of a running instance is connected to etcd.

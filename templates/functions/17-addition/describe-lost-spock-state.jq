@@ -11,11 +11,12 @@ drop_metadata_of_other_database | . as {$metadata, $saved_metadata, $rebuilt}
 
   # A new subscription has all default sets, even if the old one had left some out.
   def added_sets: nodes as $node | ($metadata[$node].subscriptions | to_entries[]) as {key: $provider, $value}
-    | select(was_recreated($node; $provider)) | ($saved_metadata[$node].subscriptions[$provider].sets | values) as $before
+    | select(was_recreated($node; $provider))
+    | ($saved_metadata[$node].subscriptions[$provider].sets | values) as $before
     | ($value.sets - $before)[] as $set | select($saved_metadata[$provider].sets[$set])
     | "\($node) now subscribes to the set \($set) of \($provider), which it did not at the last backup";
 
-  # Without a backup that knows of a sequence's sets, the values that the other nodes have received are the only trace.
+  # If no backup has the sets of a sequence, the values that the other nodes have received are the only trace.
   def unpublished_sequences: ($metadata[$rebuilt].sequences | keys[]) as $name
     | [$metadata[].sequences[$name]] as $copies | $saved_metadata[$rebuilt].sequences[$name] as $before
     | select(any($copies[]; .was_published) and all($copies[]; .sets[0] == null) and ($before.was_published | not))

@@ -14,4 +14,5 @@ input as {$metadata, $saved_metadata} | input as $drift
 | map_values(if .objects then .objects |= with_entries(.value = ($changed[.key] // .value)) else . end)
 | reduce ($metadata | to_entries[]) as {$key, $value} (.;
   .[$key] = $value + {subscriptions: (.[$key].subscriptions + $value.subscriptions),
-    extras: ($value.extras + [.[$key].extras[]? | select(.provider and $value.subscriptions[.provider] == null)])})
+    extras: ($value.extras
+      + [.[$key].extras[]? | select(.provider and $value.subscriptions[.provider] == null)])})

@@ -16,7 +16,8 @@ def restricts_plugins:
 
 # Adds Spock to the allowed output plugins, if the newly chosen Postgres version requires that.
 def allow_spock($old):
-  if .spock_version and (.postgres_version // "0.0" | restricts_plugins) and .postgres_version != $old.postgres_version then
+  if .spock_version and (.postgres_version // "0.0" | restricts_plugins)
+    and .postgres_version != $old.postgres_version then
     .postgresql_conf.output_plugin_libraries //= "pgoutput, test_decoding, spock_output"
   else . end;
 

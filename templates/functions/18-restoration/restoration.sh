@@ -52,7 +52,8 @@ plan_restore_attempts() {
   local database="$1" node="$2"
   local directory="${SHARED_SCRATCH}/databases/${database}"
   local unreachable problem
-  jq_choose_versions -nc --arg node "${node}" "${directory}/order.json" - <<<"${HOST_RECORDS}" >"${directory}/revised.json"
+  jq_choose_versions -nc --arg node "${node}" "${directory}/order.json" - <<<"${HOST_RECORDS}" \
+    >"${directory}/revised.json"
   problem=$(jq -r '.problem // empty' "${directory}/revised.json")
   if [[ -n "${problem}" ]]; then
     die 78 "database ${database} cannot be restored: ${problem}" \

@@ -45,7 +45,8 @@ has_usable_postgres() {
     directory=$(list_configured_postgres_directories "${config_file}" "${major}") || abort
     if [[ -z "${directory}" ]]; then
       if has_match -E "^pgedge-postgresql-?${major} " <<<"${packages}"; then return 0; fi
-      if is_debian_family; then directory="/usr/lib/postgresql/${major}/bin"; else directory="/usr/pgsql-${major}/bin"; fi
+      directory="/usr/pgsql-${major}/bin"
+      if is_debian_family; then directory="/usr/lib/postgresql/${major}/bin"; fi
     fi
     if [[ -x "${directory}/pg_config" ]]; then return 0; fi
   done

@@ -54,7 +54,8 @@ find_newest_pg_dump() {
   in_path=$(type -P pg_dump) || in_path=''
   configured=$(list_configured_postgres_directories "${CONFIG_FILE}") || return
   mapfile -t directories <<<"${configured}"
-  for program in "${in_path}" "${directories[@]/%//pg_dump}" /usr/pgsql-*/bin/pg_dump /usr/lib/postgresql/*/bin/pg_dump; do
+  for program in "${in_path}" "${directories[@]/%//pg_dump}" \
+    /usr/pgsql-*/bin/pg_dump /usr/lib/postgresql/*/bin/pg_dump; do
     if [[ ! -x "${program}" ]]; then continue; fi
     version=$(with_timeout 30 "${program}" --version) || return
     if [[ "${version}" =~ [0-9][0-9.]* ]]; then echo "${BASH_REMATCH[0]} ${program}"; fi

@@ -34,7 +34,8 @@ list_validation_images() {
   if [[ -n "${manifests}" ]]; then
     mapfile -t files <<<"${manifests}"
     images=$(jq -r --argjson versions "${versions}" --argjson spock "${spock_versions}" '.images.postgres[]?
-      | select(.default or IN(.postgres_version; $versions[]) and IN(.spock_version // "5"; $spock[])).image' "${files[@]}")
+      | select(.default or IN(.postgres_version; $versions[]) and IN(.spock_version // "5"; $spock[])).image' \
+      "${files[@]}")
   elif ! images=$(list_built_in_postgres_images "${container}" "${versions}" "${spock_versions}"); then
     warn "the list of images may be incomplete: could not find the image of the Control Plane's default Postgres version, which the Control Plane runs to check a port. Add that image to the images that you save: see no-registry.md"
     return 0
