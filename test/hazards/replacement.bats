@@ -9,6 +9,7 @@ load ../scripts/case
   recover host-1 --yes --replace host-3
   assert_ended 3
   assert_line --partial 'Not finished: app'
+  assert_not_ran 'DELETE .*/v1/hosts'
   assert_line --index -1 --partial 'Log in to host-3'
   replace_machine host-3
   recover host-3 --yes --recovery-host host-1 --swarm-token-file /root/manager-token

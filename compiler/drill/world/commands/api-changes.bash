@@ -63,3 +63,20 @@ start_job() {
   describe_job "${JOB}"
   reply 200 "{\"task\":${JSON},\"database\":${database}}"
 }
+
+remove_host() {
+  local host="$1"
+  if is "record/${host}" ''; then reply_recorded 404 remove-unknown; fi
+  if [[ "${host}" == "${AT}" ]]; then reply_recorded 400 remove-itself; fi
+  if grep -qE "\"host_id\": ?\"${host}\"" /dev/null "${STATE_DIR}"/database/*.json; then
+    if [[ "${QUERY}" == *force=true* ]]; then violation "a host with instances was removed by force: ${host}"; fi
+    reply_recorded 400 remove-with-instances
+  fi
+  if [[ "${GENERATION}" == 0.6 ]]; then
+    event 2 record-gone "${host}"
+    reply 200 '{"update_database_tasks":[]}'
+  fi
+  create_job remove_host host "${host}"
+  describe_job "${JOB}"
+  reply 200 "{\"task\":${JSON},\"update_database_tasks\":[]}"
+}

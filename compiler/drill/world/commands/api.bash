@@ -30,7 +30,7 @@ serve_api() {
     'POST '*/backups) start_job node_backup "${parts[3]}" ;;
     'DELETE /v1/databases/'*) start_job delete "${parts[3]}" ;;
     'POST /v1/databases/'*) update_database "${parts[3]}" ;;
-    'DELETE /v1/hosts/'*) violation "DELETE ${ROUTE} updates every database, since release 1.0" ;;
+    'DELETE /v1/hosts/'*) remove_host "${parts[3]}" ;;
     *) ;;
   esac
 }

@@ -149,17 +149,42 @@ advance_job() {
   take type "job/${job}/type"
   take entity "job/${job}/entity"
   put "job/${job}/status" completed
-  if [[ "${type}" =~ ^(update|create)$ ]] && is failing-job yes; then
-    rm -- "${STATE_DIR}/failing-job"
-    put "job/${job}/status" failed
-    edit_database "${entity}" '.state = "failed"'
-    return 0
-  fi
   case "${type}" in
-    update | create) deploy_database "${entity}" ;;
+    update | create) run_database_update "${job}" "${entity}" ;;
+    remove_host) run_host_removal "${job}" "${entity}" ;;
     delete) rm -f -- "${STATE_DIR}"/{"database/${entity}.json",instance/*,database-service/*,replicated,primary} ;;
     *) ;;
   esac
+}
+
+# The state file failing-job makes the next update of a database fail, and with it the job that has asked for it.
+run_database_update() {
+  local job="$1" id="$2"
+  if is failing-job yes; then
+    rm -- "${STATE_DIR}/failing-job"
+    put "job/${job}/status" failed
+    edit_database "${id}" '.state = "failed"'
+  else
+    deploy_database "${id}"
+  fi
+}
+
+# Since release 1.0, removing a host updates every database. If one of those updates fails, the host keeps its record.
+run_host_removal() {
+  local job="$1" host="$2" file
+  remove_host_from_etcd "${host}"
+  for file in "${STATE_DIR}"/database/*.json; do
+    file="${file##*/}"
+    run_database_update "${job}" "${file%.json}"
+  done
+  if is "job/${job}/status" completed; then remove_host_record "${host}"; fi
+}
+
+remove_host_from_etcd() {
+  local host="$1" cluster
+  take cluster current old
+  rm -f -- "${STATE_DIR}/users/${cluster}/host-${host}"
+  sed -i "/|${host}|/d" "${STATE_DIR}/members/${cluster}"
 }
 
 # Makes the instances, their data and their Swarm services match the spec.

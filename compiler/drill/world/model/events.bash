@@ -52,6 +52,7 @@ run_event() {
     unit-gone) stop_unit "${target}" ;;
     lease) expire_lease "${target}" ;;
     job) advance_job "${target}" ;;
+    record-gone) remove_host_from_etcd "${target}" && remove_host_record "${target}" ;;
     *) unsupported "event ${kind}" ;;
   esac
 }
