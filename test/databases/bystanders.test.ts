@@ -97,19 +97,34 @@ test('an update that has failed before in the same way names its cause and a way
   expect(cluster.changes).toEqual([update, removal]);
 });
 
-test('an instance that was stopped on purpose is stopped again after the update', async () => {
-  const { cluster, remove, call } = await loseHost2();
-  const [stopped, crashed] = cluster.database.instances.filter(({ id }) => id !== lostInstance);
-  if (stopped === undefined || crashed === undefined) expect.fail();
-  for (const instance of [stopped, crashed]) instance.state = 'stopped';
-  cluster.database.state = 'failed'; // the removal then waits for no primary
-  cluster.tasks = [
-    { task_id: 'a', type: 'stop_instance', status: 'completed', instance_id: stopped.id },
-  ];
+test('a replica that was stopped on purpose runs only for the update, and a primary is not started', async () => {
+  const { cluster, run, remove, call } = await loseHost2();
+  const { instances, spec } = cluster.database;
+  const primary = instances.find(({ host_id }) => host_id === 'host-3') ?? expect.fail();
+  const stop = (instance: typeof primary) => {
+    instance.state = 'stopped';
+    cluster.tasks = [
+      { task_id: 'a', type: 'stop_instance', status: 'completed', instance_id: instance.id },
+    ];
+  };
+  stop(primary);
+  expectExit(await run('remove-host-2'), 3, `${primary.id}/start-instance`, 'Leave db1 for later');
+
+  primary.state = 'available';
+  const replica = { ...primary, id: 'db1-n3-replica', host_id: 'host-1', postgres: {} };
+  instances.push(replica);
+  spec.nodes.at(-1)?.host_ids.push('host-1');
+  stop(replica);
   const announce = 'announce_planned_effect() { echo "$*"; }; announce_update_side_effects db1';
-  expectExit(await call('remove-host-2', `load_databases; ${announce}`), 0, stopped.id);
+  expectExit(await call('remove-host-2', `load_databases; ${announce}`), 0, replica.id);
   expectExit(await remove(), 0);
-  expect([stopped.state, crashed.state]).toEqual(['stopped', 'available']);
+  const path = `POST /v1/databases/db1/instances/${replica.id}`;
+  expect(cluster.changes).toEqual([
+    `${path}/start-instance`,
+    update,
+    `${path}/stop-instance`,
+    removal,
+  ]);
 });
 
 test('the subscriptions of a lost node are forgotten, so that no replica waits for their slots', async () => {

@@ -158,8 +158,9 @@ function changeApi(cluster: Cluster, method: string, path: string, body: string)
   const { database, hosts } = cluster;
   if (method === 'DELETE' && path.startsWith('/v1/databases/')) {
     database.state = cluster.task.status === 'completed' ? 'deleted' : 'failed';
-  } else if (path.endsWith('/stop-instance')) {
-    for (const one of database.instances) if (path.includes(one.id)) one.state = 'stopped';
+  } else if (path.includes('/instances/')) {
+    const state = path.endsWith('/stop-instance') ? 'stopped' : 'available';
+    for (const one of database.instances) if (path.includes(one.id)) one.state = state;
   } else if (!path.includes('/backups')) {
     if (path === '/v1/databases') {
       database.created_at = '2030-01-01T00:00:00Z';
@@ -174,7 +175,6 @@ function changeApi(cluster: Cluster, method: string, path: string, body: string)
     database.state = cluster.task.status === 'completed' ? 'available' : 'failed';
     if (database.state === 'available') {
       database.instances = database.instances.filter(({ host_id }) => !path.includes(host_id));
-      for (const one of database.instances) if (one.state === 'stopped') one.state = 'available';
     }
   }
   return hosts.some((host) => host.etcd_mode) ? { task: { task_id: 't' } } : {};

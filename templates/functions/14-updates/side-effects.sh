@@ -1,8 +1,9 @@
 # Deals with what a database update does besides the change that these scripts ask for.
 #
-# Problem: an update applies the whole spec to every instance. It starts the instances that an operator has stopped,
-# carries out pending restarts, and after a restore from a backup it brings back the settings of that backup.
-# Rule: the confirmation prompt shows these effects, and the stopped instances are stopped again after each update.
+# Problem: an update applies the whole spec to every instance. It carries out pending restarts, and after a restore
+# from a backup it brings back that backup's settings. An instance that an operator has stopped is either started by the
+# update, or makes it fail.
+# Rule: the confirmation prompt shows these effects. A stopped instance is started for each update, and stopped again.
 
 # Tells the operator, for the confirmation prompt, what else the update of a database does.
 announce_update_side_effects() {
@@ -33,32 +34,62 @@ list_instances_to_keep_stopped() {
     | unique[]' "${directory}"/{database,record}.json
 }
 
-# Stops the instances that the last update of a database has started, although they were stopped on purpose.
+# Starts the instances that were stopped on purpose, once the pending update's record lists them.
+start_stopped_instances() {
+  local database="$1"
+  local instances instance state
+  instances=$(jq -r '.update.stopped[]?' "${SHARED_SCRATCH}/databases/${database}/record.json")
+  for instance in ${instances}; do
+    state=$(probe_instance_state "${database}" "${instance}") || die_database_unreadable "${database}"
+    if [[ "${state}" != 'stopped' ]]; then continue; fi
+    info "Starting ${instance}, because the update needs every instance. It will be stopped again"
+    # Change: POST ${RECOVERY_API}/v1/databases/${database}/instances/<instance>/start-instance
+    change_instance_state "${database}" "${instance}" start available
+  done
+}
+
+# Stops the instances that were started only for the last update of a database.
 stop_instances_again() {
   local database="$1"
   local instances instance
   instances=$(jq -r '.update.stopped[]?' "${SHARED_SCRATCH}/databases/${database}/record.json")
-  for instance in ${instances}; do stop_instance_through_api "${database}" "${instance}"; done
+  for instance in ${instances}; do
+    # The API stops only a running instance, and the update may just have restarted this one.
+    if ! poll_until "${DEADLINE_FRESH}" "${instance} to run" 'available|degraded|stopped|absent' \
+      probe_instance_state "${database}" "${instance}"; then
+      warn "${instance} was stopped before the update, but its state is now ${LAST_STATE}. Once it runs, stop it through the API"
+      continue
+    elif is_one_of "${LAST_STATE}" available degraded; then
+      info "Stopping ${instance} again"
+      # Change: POST ${RECOVERY_API}/v1/databases/${database}/instances/<instance>/stop-instance
+      change_instance_state "${database}" "${instance}" stop stopped
+    fi
+    # shellcheck disable=SC2016  # a jq variable
+    edit_removal_state "${database}" --arg instance "${instance}" '.update.stopped -= [$instance]'
+  done
 }
 
-stop_instance_through_api() {
-  local database="$1" instance="$2"
-  local path="/v1/databases/${database}/instances/${instance}/stop-instance" task
-  # The API stops only a running instance, and notices a few seconds late that the instance has started.
-  poll_until "${DEADLINE_FRESH}" "${instance} to run, so that it can be stopped again" 'available|degraded|absent' \
-    probe_instance_state "${database}" "${instance}" || true
-  if is_one_of "${LAST_STATE}" available degraded; then
-    info "Stopping ${instance} again, which was stopped before the update"
-    # Change: POST ${RECOVERY_API}/v1/databases/${database}/instances/<instance>/stop-instance
-    task=$(start_api_task POST "${path}")
-    wait_for "${DEADLINE_TASK}" "${instance} to stop" "see GET /v1/databases/${database}/tasks/${task}" \
-      stopped probe_instance_state "${database}" "${instance}"
-  elif ! is_one_of "${LAST_STATE}" absent stopped; then
-    warn "${instance} was stopped before the update, but its state is now ${LAST_STATE}. Once it runs, stop it with POST ${RECOVERY_API}${path}"
-    return 0
+# Asks the API to `start` or `stop` an instance, and waits until the instance has the expected state.
+change_instance_state() {
+  local database="$1" instance="$2" verb="$3" expected="$4"
+  local task
+  task=$(start_api_task POST "/v1/databases/${database}/instances/${instance}/${verb}-instance")
+  wait_for "${DEADLINE_TASK}" "${instance} to ${verb}" "see GET /v1/databases/${database}/tasks/${task}" \
+    "${expected}" probe_instance_state "${database}" "${instance}"
+}
+
+# Exits if every instance that a node keeps was stopped on purpose. The Control Plane cannot update such a database.
+# These scripts do not start a primary themselves, because it would accept writes.
+require_no_stopped_node() {
+  local database="$1" request_file="$2"
+  local stopped instance
+  stopped=$(list_instances_to_keep_stopped "${database}")
+  instance=$(jq_find_stopped_node -nr --arg stopped "${stopped}" \
+    "${request_file}" "${SHARED_SCRATCH}/databases/${database}/database.json")
+  if [[ -n "${instance}" ]]; then
+    die 78 "database ${database} cannot be updated, because ${instance} was stopped on purpose, and its node has no other instance" \
+      "send POST ${RECOVERY_API}/v1/databases/${database}/instances/${instance}/start-instance and run bash recover.sh. You can stop it again afterwards"
   fi
-  # shellcheck disable=SC2016  # a jq variable
-  edit_removal_state "${database}" --arg instance "${instance}" '.update.stopped -= [$instance]'
 }
 
 # Prints the state of an instance according to the API, or "absent" if its database no longer has it.

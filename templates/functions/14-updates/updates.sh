@@ -37,6 +37,8 @@ send_database_update() {
     # Rarely: the last update was cancelled
     record_cancelled_task_resources "${database}"
     record_pending_update "${database}" "${kind}"
+    # Rarely: an instance was stopped on purpose
+    start_stopped_instances "${database}"
     info "Sending the update of ${database}"
     task=$(start_api_task POST "/v1/databases/${database}${query:+?${query}}" "${directory}/${kind}.json")
     # shellcheck disable=SC2016  # jq variables

@@ -179,6 +179,7 @@ plan_host_removal() {
     warn_if_node_already_rebuilt "${database}"
   fi
   require_valid_update "${database}" "${directory}/removal.json" "${hosts}" "${fix_for_lost_host}"
+  require_no_stopped_node "${database}" "${directory}/removal.json"
   require_nodes_can_be_rebuilt "${database}" "${hosts}"
 }
 

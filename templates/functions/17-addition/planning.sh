@@ -183,6 +183,7 @@ require_valid_host_addition() {
   write_update_request "${database}" addition
   if [[ ! -s "${directory}/addition.json" ]]; then return 0; fi
   require_valid_update "${database}" "${directory}/addition.json" '' 'run recover.sh --replace'
+  require_no_stopped_node "${database}" "${directory}/addition.json"
   if ! has_nodes_to_copy "${database}"; then return 0; fi
   # The services are added only when the new node is opened, which must not fail after hours of copying.
   write_update_request "${database}" opening
