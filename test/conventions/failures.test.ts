@@ -68,6 +68,7 @@ test('a predicate aborts if it cannot tell, unless its caller asks again or then
     'is_name_unknown', // the lookup then counts as unanswered, which stops the script
     'is_successful', // it judges the status itself
     'is_unknown_swarm_node', // the removal of the node is attempted, and warns if it fails
+    'must_restart_clients_first', // the databases are then checked after the restart
   ]);
 });
 

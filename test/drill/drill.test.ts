@@ -112,7 +112,7 @@ test.each([
 
 test.each([
   ['0.6', '0.6.2'],
-  ['0.7', '0.8.1'],
+  ['1.0', '1.0.0'],
 ])('the answers of API %s are those recorded from %s', async (generation, release) => {
   const [story, more] = [release, '0.9.0-databases'].map(
     (name) => `test/fixtures/recordings/${name}.json`,

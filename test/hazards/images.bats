@@ -2,7 +2,7 @@
 # Swarm has pulled the Control Plane's image by its digest, so the hosts lack the tag that the stack file uses.
 load ../scripts/case
 
-tag='ghcr.io/pgedge/control-plane:v0.9.0'
+tag='ghcr.io/pgedge/control-plane:v1.0.0'
 
 pull_by_digest() {
   local host

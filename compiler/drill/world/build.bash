@@ -21,8 +21,8 @@ build_cluster() {
   while read -r key value; do printf '%s\n' "${value}" >>"${STATE_DIR}/${key}"; done <<<"${settings#*$'\n'}"
   read -r value <"${WORLD_SUITE}/ca/sum"
   put token "PGEDGE-${value}-43fd95d275b5d48a4414c0df0b6b8b87"
-  put generation "${WORLD_GENERATION:-0.7}"
-  put image "ghcr.io/pgedge/control-plane:v${WORLD_GENERATION:-0.9}.0"
+  put generation "${WORLD_GENERATION:-1.0}"
+  put image "ghcr.io/pgedge/control-plane:v${WORLD_GENERATION:-1.0}.0"
   put swarm-id swarm-1
   for host in "${HOSTS[@]}"; do build_host "${host}"; done
   write_recovery_files

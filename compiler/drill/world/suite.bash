@@ -78,7 +78,7 @@ issue_certificates() {
 # Each line of answers-GENERATION.txt has a name, and a response of the real API.
 extract_answers() {
   local generation name body
-  for generation in 0.6 0.7; do
+  for generation in 0.6 1.0; do
     mkdir -p "${WORLD_SUITE}/answers/${generation}"
     while read -r name body; do
       printf '%s\n' "${body}" >"${WORLD_SUITE}/answers/${generation}/${name}.json"

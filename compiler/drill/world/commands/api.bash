@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Simulates the Control Plane's API, before and since release 0.7. The responses were recorded from the real API.
+# Simulates the Control Plane's API, in releases 0.6 and 1.0. The responses were recorded from the real API.
 
 serve_api() {
   local -a parts
