@@ -127,7 +127,7 @@ edit_removal_state() {
 # Reads the cluster's current state, and saves each database's spec and state to files. Also sets DATABASES (all
 # database ids), HOST_RECORDS (the API's list of hosts) and KEY_ROOT (the prefix of the Control Plane's etcd keys).
 load_databases() {
-  load_database_list || return
+  load_database_list
   load_database_details
 }
 
@@ -140,9 +140,9 @@ load_database_list() {
 # Loads the host records, the etcd key prefix, and the files of each database (see load_database).
 load_database_details() {
   local database
-  load_host_records || return
-  load_etcd_key_prefix || return
-  for database in "${DATABASES[@]}"; do load_database "${database}" || return; done
+  load_host_records
+  load_etcd_key_prefix
+  for database in "${DATABASES[@]}"; do load_database "${database}"; done
 }
 
 # Reads a database from the API and from etcd, and saves the results in the database's in-memory scratch directory. A

@@ -28,7 +28,8 @@ get_missing_rows_warnings() {
 # Prints the warnings about a database that this host has saved, one per line.
 get_local_warnings() {
   local database="$1"
-  if [[ -e "plan-recovery/repairs/${database}" ]]; then grep . -- "plan-recovery/repairs/${database}" || has_exit_status 1; fi
+  local file="plan-recovery/repairs/${database}"
+  if [[ -e "${file}" ]]; then grep . -- "${file}" || has_exit_status 1; fi
 }
 
 # Prints the warnings about a database that this host has saved, and that etcd lacks.

@@ -15,4 +15,5 @@
 | .findings[] |= (.is_accepted = IN(.identity; $accepted[]))
 | .acceptance_id = (if $id == "" or $is_given then null else $id end)
 | .used_acceptance_id = (if $is_given then $id else null end)
-| .actions += [select($accepted != $before or any(.findings[]; .rule == "repair-note" and .is_accepted)) | "accept"]
+| .actions += [select($accepted != $before or any(.findings[]; .rule == "repair-note" and .is_accepted))
+  | "accept"]
