@@ -5,7 +5,7 @@
 // From ddcce66 on, it also has that bundle, whose scripts test/hazards/released-state.bats runs.
 
 import { execFileSync } from 'node:child_process';
-import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { cpSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -93,9 +93,10 @@ describe.each(releases)('of %s', (commit) => {
     expect(emitted.result?.manifest).toBe(made.result?.manifest);
   });
 
-  test("plan explain: the plan in each server's folder", async () => {
-    for (const host of ['host-1', 'host-2', 'host-3']) {
-      const read = await readPlanFile(bundle(`before-the-incident/${host}/plan.json`));
+  test("plan explain: the bundle's plan, or the one in each server's folder", async () => {
+    const hasOnePlan = existsSync(bundle('before-the-incident/plan.json'));
+    for (const folder of hasOnePlan ? ['.'] : ['host-1', 'host-2', 'host-3']) {
+      const read = await readPlanFile(bundle(`before-the-incident/${folder}/plan.json`));
       expect(read).toMatchObject({ ok: true, plan: { name: 'acme', recovery: { host: null } } });
     }
   });
@@ -183,10 +184,11 @@ describe.each([
   'd15c931b',
   'f74532f1',
   'e8252dce',
+  '9f58b60d',
 ])('reviewing a bundle of %s', (commit) => {
   const original = join(place, commit, 'lost');
   const digests = join(fixtures, commit, 'digests.txt');
-  const script = '02-restore-on-host-1.sh';
+  const script = commit === '9f58b60d' ? 'host-1/2-restore.sh' : '02-restore-on-host-1.sh';
   const hasRuntime = !['53a20cd', '2a02352'].includes(commit);
   const editCopy = (change: (text: string) => string) => {
     const copy = mkdtempSync(join(place, 'edited-'));
@@ -239,6 +241,7 @@ test.each([
   'd15c931b',
   'f74532f1',
   'e8252dce',
+  '9f58b60d',
 ])('plan record reads the logs of %s, and leaves backups out of the incident', (commit) => {
   const archive = join(fixtures, commit, 'hosts.tar.gz');
   const entries = ['healthy/host-1', 'finished/host-1', 'finished/host-2'].flatMap(
@@ -263,7 +266,7 @@ test('the digests of a release that masked client hosts still cover the function
   expect(result?.fresh?.filter(({ name }) => name.startsWith('function '))).toEqual([]);
 });
 
-test.each(['1d5b397a', 'd15c931b', 'f74532f1', 'e8252dce'])(
+test.each(['1d5b397a', 'd15c931b', 'f74532f1', 'e8252dce', '9f58b60d'])(
   'a review of %s holds for clients in mixed states, unless their steps are reordered',
   async (commit) => {
     const directory = join(place, commit, 'mixed-clients');
@@ -271,7 +274,7 @@ test.each(['1d5b397a', 'd15c931b', 'f74532f1', 'e8252dce'])(
     expect((await reviewBundle(directory, digests)).result?.fresh).toEqual([]);
 
     edit(directory, 'recover.sh', (text) =>
-      text.replace(/^(.* client-clear .*\n)(.* client-join .*\n)/mu, '$2$1'),
+      text.replace(/^(.*[ ']client-clear .*\n)(.*[ ']client-join .*\n)/mu, '$2$1'),
     );
     const { result } = await reviewBundle(directory, digests);
     expect(result?.fresh?.flatMap(({ scripts }) => scripts)).toEqual(['recover.sh']);

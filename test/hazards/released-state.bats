@@ -35,7 +35,7 @@ unpack_state() {
 
 setup_file() {
   local release
-  for release in ddcce66 cb1fd744 ce12268c 6f16a8ba 1d5b397a d15c931b f74532f1 e8252dce; do
+  for release in ddcce66 cb1fd744 ce12268c 6f16a8ba 1d5b397a d15c931b f74532f1 e8252dce 9f58b60d; do
     mkdir "${GENERATED}/${release}"
     node -e 'process.stdin.pipe(zlib.createBrotliDecompress()).pipe(process.stdout)' \
       <"${BATS_TEST_DIRNAME}/../fixtures/releases/${release}/bundles.tar.br" | tar -x -C "${GENERATED}/${release}" "${three}"
@@ -58,12 +58,26 @@ world_after_release() {
 
 play_release() {
   local release="$1" last="$2" script next
+  if [[ -d "${GENERATED}/${release}/${three}/host-1" ]]; then
+    play_release_with_host_folders "$@"
+    return
+  fi
   apply_released "${release}" host-1 01-prepare-on-host-1.sh "${fenced[@]}"
   script='01-prepare-on-host-1'
   for next in 02-restore-on-host-1 03-rewrite-on-host-1 04-start-on-host-1 05-reattach-on-host-2; do
     if [[ "${script}" == *"-${last}-"* ]]; then return; fi
     script="${next}"
     apply_released "${release}" "${script#*-on-}" "${script}.sh"
+  done
+}
+
+play_release_with_host_folders() {
+  local release="$1" last="$2" script
+  apply_released "${release}" host-1 host-1/1-prepare.sh "${fenced[@]}"
+  if [[ "${last}" == prepare ]]; then return; fi
+  for script in host-1/{2-restore,3-rewrite,4-start} host-2/6-reattach; do
+    apply_released "${release}" "${script%/*}" "${script}.sh"
+    if [[ "${script}" == *"-${last}" ]]; then return; fi
   done
 }
 
@@ -133,6 +147,18 @@ finish_after() {
   finish_after cb1fd744 restore host-1 host-2 host-3
 }
 
+@test "9f58b60d stopped after phase 2: the current scripts finish the same recovery" {
+  finish_after 9f58b60d restore host-1 host-2 host-3
+}
+
+# bats test_tags=exhaustive
+@test "9f58b60d stopped after any other script: the current scripts finish the same recovery" {
+  finish_after 9f58b60d prepare host-1 host-2 host-3
+  finish_after 9f58b60d rewrite host-1 host-2 host-3
+  finish_after 9f58b60d start host-2 host-3
+  finish_after 9f58b60d reattach host-3
+}
+
 @test "e8252dce stopped after phase 2 or 4: the current scripts finish the same recovery" {
   finish_after e8252dce restore host-1 host-2 host-3
   finish_after e8252dce start host-2 host-3
@@ -169,7 +195,7 @@ finish_after() {
 
 @test "recover/1: recover.sh --json says all that it said since cb1fd744" {
   local release folder reports
-  for release in cb1fd744 ce12268c 6f16a8ba 1d5b397a d15c931b f74532f1 e8252dce; do
+  for release in cb1fd744 ce12268c 6f16a8ba 1d5b397a d15c931b f74532f1 e8252dce 9f58b60d; do
     world_after_release "${release}" restore
     reports=()
     for folder in "${release}/${three}" "${three}"; do
