@@ -15,7 +15,9 @@ import { getDatabase } from './observe.ts';
 export function listDrawnRules(incident: Incident, loss: Loss): readonly Rule[] {
   return [
     startHostsWithQuorum(incident, loss),
+    restartHangingClients(incident),
     attendToSilentHosts(incident, loss),
+    restartSilentClient(incident),
     startStoppedInstance(incident),
     moveToFresherServer,
     restoreOrDelete,
@@ -62,6 +64,34 @@ function attendToSilentHosts({ cluster, access, attempt }: Incident, loss: Loss)
       );
     }
     return hosts.length > 0 ? [step] : undefined;
+  };
+}
+
+/** On systemd, no script can restart the Control Plane of a client host that hangs on a lost server. */
+function restartHangingClients({ cluster, type }: Incident): Rule {
+  return async ({ step, output }) => {
+    const advice = /Control Plane of (\S+) does not report.* run there: (systemctl restart \S+)/gu;
+    const restarts = [...output.matchAll(advice)].filter(
+      ([, host = '']) => hostOf(cluster, host).machine.power.pid !== null,
+    );
+    for (const [, host = '', command = ''] of restarts) {
+      await type(host, command);
+      await waitHealthy(cluster, hostOf(cluster, step.host), [host]);
+    }
+    return restarts.length > 0 ? [step] : undefined;
+  };
+}
+
+/** A wait for a client host that has timed out ends with similar advice. */
+function restartSilentClient({ cluster, attempt, type }: Incident): Rule {
+  return async ({ step, output }) => {
+    const advice =
+      /Fix: on (\S+), run bash recover\.sh; if that has nothing to do, restart (\S+\.service) there/u;
+    const [, host, unit] = advice.exec(output) ?? [];
+    if (host === undefined || hostOf(cluster, host).machine.power.pid === null) return undefined;
+    const { output: there } = await attempt(host, 'bash recover.sh --yes');
+    if (!there.includes('Done: ')) await type(host, `systemctl restart ${unit}`);
+    return [step];
   };
 }
 
