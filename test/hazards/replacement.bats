@@ -27,3 +27,13 @@ load ../scripts/case
   assert_output --regexp 'Restart the Control Plane on host-4.*Sending the update of app'
   assert_ran 'docker service update --force .*host-4'
 }
+
+@test "on systemd, the operator is asked to restart a client host that hangs" {
+  compile_variant with-client systemd '.hosts += [{id: "host-4", addresses: ["192.168.104.4"], mode: "client", state: "alive"}]'
+  WORLD_INTACT=yes build_world with-client
+  lose_hosts host-3
+  set_control_plane host-4 noquorum
+  pass_time 60
+  refused_with 78 'the Control Plane of host-4 does not report' with-client/host-1/5-remove.sh:host-3 --quorum-intact
+  assert_fix 'on host-4, run: systemctl restart pgedge-control-plane'
+}

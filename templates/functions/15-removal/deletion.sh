@@ -52,7 +52,7 @@ require_consent_to_delete() {
   if [[ -z "${unconfirmed}" ]]; then return 0; fi
   choices="${restorable:+ --restore-database ${restorable}}${lost:+ --delete-database ${lost}}"
   die 78 "every node of ${unconfirmed} is on a destroyed host, or has no data on ${HOST}" \
-    "bring one of those hosts back, or mount the missing disk, if you can. Otherwise add${choices}"
+    "bring one of those hosts back, or mount the missing disk, if you can. Otherwise add${choices}${restorable:+ (or --delete-database, if there is no backup to restore)}"
 }
 
 # Succeeds if the database's spec sets a locale.

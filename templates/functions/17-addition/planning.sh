@@ -28,12 +28,12 @@ plan_lost_instance_removals() {
 require_rebuildable_instances() {
   local database="$1" hosts="$2" missing="$3"
   require_all_instances_lost "${database}" "${missing}"
+  plan_host_removal "${database}" "${hosts}" 'run recover.sh --replace'
   # shellcheck disable=SC2016  # a jq variable
   if [[ -n "${hosts}" ]] && is_true --arg hosts "${hosts}" 'all(.instances[]?; IN(.host_id; $hosts / "," | .[]) or .state == "stopped")' \
     "${SHARED_SCRATCH}/databases/${database}/database.json"; then
     die 78 "database ${database} has no running instance to copy from" 'start one of its instances, then run this script again'
   fi
-  plan_host_removal "${database}" "${hosts}" 'run recover.sh --replace'
   if [[ -n "${missing}" ]]; then require_data_lost_for_good "${database}"; fi
   if [[ -n "${hosts}" ]]; then wait_for_primaries "${database}"; fi
   require_comparable_survivors "${database}"

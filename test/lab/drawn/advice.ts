@@ -10,7 +10,6 @@ import { sharedFolderOf } from '../machines.ts';
 import type { Incident } from '../spock/incident.ts';
 import { type Loss, listHostsWith } from './draw.ts';
 import { lockedFolder } from './history.ts';
-import { getDatabase } from './observe.ts';
 
 export function listDrawnRules(incident: Incident, loss: Loss): readonly Rule[] {
   return [
@@ -70,7 +69,7 @@ function attendToSilentHosts({ cluster, access, attempt }: Incident, loss: Loss)
 /** On systemd, no script can restart the Control Plane of a client host that hangs on a lost server. */
 function restartHangingClients({ cluster, type }: Incident): Rule {
   return async ({ step, output }) => {
-    const advice = /Control Plane of (\S+) does not report.* run there: (systemctl restart \S+)/gu;
+    const advice = /Fix: on (\S+), run: (systemctl restart \S+); Postgres/gu;
     const restarts = [...output.matchAll(advice)].filter(
       ([, host = '']) => hostOf(cluster, host).machine.power.pid !== null,
     );
@@ -95,15 +94,13 @@ function restartSilentClient({ cluster, attempt, type }: Incident): Rule {
   };
 }
 
-/** The owner starts the instance that they had stopped, if a new node has no other source. */
-function startStoppedInstance({ cluster, commands, type }: Incident): Rule {
+/** The owner starts the instance that they had stopped, if its node has no other. */
+function startStoppedInstance({ commands, type }: Incident): Rule {
   return async ({ step, output }) => {
-    const database = /database (\S+) has no running instance to copy from/u.exec(output)?.[1];
-    if (database === undefined || hasStartedInstance(commands)) return undefined;
-    const { instances } = await getDatabase(cluster, step.host, database);
-    const url = `http://${hostOf(cluster, step.host).machine.address}:3000/v1/databases/${database}`;
-    for (const { id } of instances)
-      await type(step.host, `curl -sS -X POST '${url}/instances/${id}/start-instance?force=true'`);
+    const url = /Fix: send POST (\S+\/start-instance) /u.exec(output)?.[1];
+    const isSentElsewhere = getClosingLine(output).includes('Log in to');
+    if (url === undefined || isSentElsewhere || hasStartedInstance(commands)) return undefined;
+    await type(step.host, `curl -sS -X POST ${url}`);
     await sleep(30_000);
     return [step];
   };
