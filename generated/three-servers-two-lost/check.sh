@@ -1,4 +1,6 @@
 #!/usr/bin/env bash
+awk '/\r$/ { exit } /^main "\$@"$/ { whole = 1 } END { exit !whole }' "$0" || # stops a cut-off, CRLF or piped copy
+  { echo 'Copy this file again unchanged, and run: bash FILE'; exit 64; } #
 # check.sh: verify that quorum is lost, and plan how to restore it on this server
 #
 # Cluster acme. Run as root on the recovery host.
@@ -43,8 +45,6 @@
 #   none
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
-# A copy with Windows line endings, or one piped into bash, exits here.
-awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again unchanged, and run: bash FILE'; exit 64; } #
 if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with sh
   POSIXLY_CORRECT=1 # keeps a function from overriding exec
   exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" PLAN_SCRATCH="${PLAN_SCRATCH:-}" \
@@ -984,8 +984,7 @@ require_matching_recovery_number() {
 # Two facts count even if the record lacks them: the original data has been set aside, and the start guard is open. A
 # power cut can come between a change and its line in the record, and the record may have been deleted by accident.
 
-# Prints the state of the recovery in a directory. The state is normally the furthest stage that the recovery has
-# reached (see get_recovery_stage). These special states take precedence:
+# Prints the state of the recovery in a directory. That is its stage (see get_recovery_stage), or one of these:
 #   quorum-intact   the recovery only replaces hosts of a cluster that has kept its quorum, so nothing was restored
 #   superseded      a later recovery has begun
 #   rolling-back    a rollback has begun
@@ -1007,8 +1006,7 @@ get_recovery_state() {
   fi
 }
 
-# Prints the furthest stage that the recovery in a directory has reached, even if it was later rolled back or
-# superseded.
+# Prints the furthest stage that the recovery in a directory has reached, even if it was rolled back or superseded.
 #   on the recovery host   none, begun, restored, started (the restored cluster may have accepted writes), finished
 #   on any other host      none, begun, cleared (the host has set its old etcd data aside), rejoined
 get_recovery_stage() {
@@ -1875,7 +1873,7 @@ require_responding_file_system() {
 #
 # Sets: QUORUM_HOSTS, QUORUM_VERDICT, STATE_OF, TALLY
 # State in $RUN_DIR: id
-# State in plan-recovery/, on disk or in etcd: joined
+# State in plan-recovery/, on disk or in etcd: joined, leader-seen
 
 # == fencing.sh
 # Has the operator confirm that the lost servers are off. To a probe, a network partition looks the same as a power cut.
@@ -3576,7 +3574,7 @@ read_etcd_state_under_key_root() {
   local requests response values value
   printf -v requests 'get --prefix %s\n' "${prefixes[@]/#\//${root}/}" /patroni/ \
     plan-recovery/{accepted,cleared,holds,losses,promotions,quarantine,removed}/ \
-    plan-recovery/{repairs,restore,retired,schemas,set-up,timelines,verdicts}/
+    plan-recovery/{repairs,restore,retired,schemas,set-up,timelines,verdicts,warnings}/
   response=$(printf '\n%s\n\n' "${requests}"$'get plan-recovery\nget plan-recovery/incident\n' | etcdctl_timed txn -w json) || return
   values=$(grep -o '"H4sI[^"]*' <<<"${response}") || has_exit_status 1 || return # gzip's signature in base64
   for value in ${values//\"/}; do
@@ -3601,7 +3599,7 @@ jq_decode_records() {
       instances: [below("\($root)/instances/")[] | {id: .instance_id, host: .host_id, database: .database_id,
         scope: "\(.database_id):\(.node_name)", created_at}]}
       + ([("accepted baselines cleared holds losses promotions quarantine removed repairs restore retired schemas",
-          "set-up timelines verdicts" | . / " ")[]
+          "set-up timelines verdicts warnings" | . / " ")[]
         as $folder | {($folder): below("plan-recovery/\($folder)/")}] | add)
     # Keep a quarantine only if the `created_at` saved with it matches the instance'\''s. An instance that was
     # removed and added again has the same id, but must not inherit the old quarantine.
@@ -3680,7 +3678,7 @@ explain_why_nodes_are_held() {
     [requested]='you have asked this recovery to hold promotions'
     [unread]="the check could not read the revision of ${HOST}"
     [restarted]="etcd on ${HOST} has stopped or restarted since it lost quorum, or was too slow to answer"
-    ['leader-seen']="another server was seen with a leader while ${HOST} had none"
+    ['leader-seen']="another server was seen with a leader, or about to elect one, while ${HOST} had none"
   )
   reason=$(jq -r '.promotion.reason | values' "${file}")
   if [[ "${reason}" == 'partition' ]]; then
@@ -3751,14 +3749,18 @@ jq_plan_restore() {
 
     # Returns the promotion rule. `hold-all` holds every node with replicas. `keep-primaries` has two lists:
     #   runningHosts   a primary on one of these hosts stays the primary
-    #   lostHosts      a replica that has caught up can be promoted without waiting for these hosts
+    #   lostHosts      the instances on these hosts are quarantined, or their nodes are held
+    # With `mayFailOver`, a replica that has caught up is promoted without waiting for the lost hosts. That takes
+    # --no-partition even if the absent servers were too few to elect a leader, because a lost primary may still
+    # have acknowledged commits that it never sent.
     # A client host that does not answer counts as lost. It needs no fencing, because without etcd, Patroni
     # demotes any primary that has replicas. If only its Control Plane is down, a client host is in neither
     # list: it is not lost, but it may have rebooted.
     def promotion:
       reason_to_hold as $reason
-      | if $reason != null then {rule: "hold-all", $reason, currentRevision: null, runningHosts: [], lostHosts: []}
-        else {rule: "keep-primaries", $reason, currentRevision: leaderless_revision,
+      | {$reason, mayFailOver: ($reason == null and .options["--no-partition"] != null)}
+      + if $reason != null then {rule: "hold-all", currentRevision: null, runningHosts: [], lostHosts: []}
+        else {rule: "keep-primaries", currentRevision: leaderless_revision,
           runningHosts: ([.host] + survivors + running_clients),
           lostHosts: ([other_servers.id] - survivors + [.clients[] | select(.state == "silent").id])} end;
     # The part of a restore plan that depends on what happens to the Swarm.
@@ -3815,8 +3817,9 @@ jq_plan_restore() {
         elif $promotion.rule == "keep-primaries" and IN($primary; $up[]) then keep($primary)
         elif $isPaused then {kind: "is-paused"}
         elif $awaited == [] then promote("is-promoted")
-        elif $leader != "plan-recovery-hold" and $awaited - $promotion.lostHosts == [] then
-          promote("is-promoted-if-caught-up")
+        elif $awaited - $promotion.lostHosts == [] then
+          if $promotion.mayFailOver and $leader != "plan-recovery-hold" then promote("is-promoted-if-caught-up")
+          else {kind: "is-held", hosts: ($awaited | unique_names)} end
         # All the hosts that the node waits for are client hosts. Their Postgres may still be running, because a
         # loss of quorum is enough to make their Control Plane exit.
         elif $awaited - [$facts.servers[].id] == $awaited then
@@ -4060,13 +4063,13 @@ probe_surviving_server() {
 }
 
 # Exits unless the other servers still have no leader and no majority, and none has newer data. A fenced host may have
-# come back since phase 1. If a server has a leader, the calling phase saves that evidence of a partition to disk.
+# come back since phase 1. If they have a leader, or are about to elect one, the calling phase saves that evidence.
 # The argument is the connection timeout, usually 0.3 s to keep the outage short. It is omitted just before other hosts
 # can reach the restored data. The default timeout is longer, so TCP has time to resend a lost packet.
 require_no_other_cluster() {
   local seconds="${1:-}" revision
   assess_quorum_of_servers "${OTHER_SERVERS[*]}" "${seconds}"
-  if [[ "${QUORUM_VERDICT}" == 'kept' ]]; then echo "${RESTORE[currentRevision]:-}" >"${SCRATCH}/leader-seen"; fi
+  if is_one_of "${QUORUM_VERDICT}" kept electable; then get_trusted_revision >"${SCRATCH}/leader-seen"; fi
   require_no_etcd_leader
   require_no_majority 'power them off and run this script again, or return to the old cluster with rollback.sh'
   if has_started_restored_cluster; then return 0; fi
@@ -4076,13 +4079,6 @@ require_no_other_cluster() {
     die 78 'the old cluster has had a leader since phase 1, so a replica may have taken over there' \
       "run ${PREPARE_SCRIPT} again; it keeps the work done so far"
   fi
-}
-
-# Succeeds if the restore plan treats this host's etcd data as current, although the old cluster has gone on without it.
-# The evidence is the file plan-recovery/leader-seen. It counts only until this host's revision has risen.
-has_seen_old_cluster_leader() {
-  [[ -n "${RESTORE[currentRevision]:-}" && -e plan-recovery/leader-seen ]] \
-    && ((RESTORE[currentRevision] <= $(<plan-recovery/leader-seen)))
 }
 
 # Exits unless the previous script has finished, and the restored data is still in place.
@@ -4095,6 +4091,24 @@ require_previous_phase_done() {
     die 78 'the restored etcd/ is missing or incomplete' \
       "roll back with rollback.sh, then run ${PREPARE_SCRIPT} again"
   fi
+}
+
+# ==== 6. Quorum =======================================================================================================
+
+# == old-cluster.sh
+# The old cluster can run without this host: behind a network partition, or when its servers boot again. Patroni may
+# then promote a replica there, and this host's etcd data would not show that promotion.
+
+# Prints the revision at which the restore plan takes this host's etcd data to be current, or nothing if it does not.
+get_trusted_revision() { get_restore_plan_field .promotion.currentRevision; }
+
+# Succeeds if the restore plan treats this host's etcd data as current, although the old cluster has gone on without it.
+# The evidence is the file plan-recovery/leader-seen. It counts only until this host's revision has risen.
+has_seen_old_cluster_leader() {
+  local revision
+  if [[ ! -e plan-recovery/leader-seen ]]; then return 1; fi
+  revision=$(get_trusted_revision) || abort
+  [[ -n "${revision}" ]] && ((revision <= $(<plan-recovery/leader-seen)))
 }
 
 # ==== 5. State ========================================================================================================
@@ -4964,10 +4978,9 @@ has_generated_config() {
 #
 # Problem: the wording of messages changes between releases, and a power cut can lose the end of a log.
 # Rule: an event is a line of JSON in the log, with fixed names. It is on disk before the script goes on, and syslog
-# gets a copy. A failure to record an event never stops a script, because a rollback has to work on a full disk.
+# gets its safe fields. A failure to record an event never stops a script, because a rollback must work on a full disk.
 
-# Logs and counts a command that changes something. The count is reported when the script ends. Each change appends one
-# byte to a file, because a counter variable would miss the changes made in subshells.
+# Logs and counts a command that changes something. It counts in a file, because a variable would miss subshells.
 log_change() {
   local command="$1"
   debug "run: ${command}"

@@ -1,4 +1,6 @@
 #!/usr/bin/env bash
+awk '/\r$/ { exit } /^main "\$@"$/ { whole = 1 } END { exit !whole }' "$0" || # stops a cut-off, CRLF or piped copy
+  { echo 'Copy this file again unchanged, and run: bash FILE'; exit 64; } #
 # recover.sh: run this host's part of the recovery
 #
 # Cluster acme. Run as root on any host, starting with host-1, the recovery host.
@@ -95,11 +97,10 @@
 #   ---- report       the summary, and where to continue
 #   ---- status       the output of --status
 #   #### Checks       what the usual path reads and requires. A review of that path can stop here
+#   #### Rarer paths  what only an unusual incident or a failure reaches
 #   #### Helpers      messages, options, waits and files, which all scripts share
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
-# A copy with Windows line endings, or one piped into bash, exits here.
-awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again unchanged, and run: bash FILE'; exit 64; } #
 if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with sh
   POSIXLY_CORRECT=1 # keeps a function from overriding exec
   exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" PLAN_SCRATCH="${PLAN_SCRATCH:-}" \
@@ -221,7 +222,7 @@ readonly -A JOB_OF=( # for each role: its script, where it runs (recovery host o
   ['prepare']='HOST/1-prepare.sh recovery-host --fenced --from --identity --allow-upgrade --no-partition --hold-promotions --also --retire --save-plan --plan'
   ['restore']='HOST/2-restore.sh recovery-host --changes'
   ['rewrite']='HOST/3-rewrite.sh recovery-host --changes'
-  ['start']='HOST/4-start.sh recovery-host --also --force-new-cluster --changes'
+  ['start']='HOST/4-start.sh recovery-host --also --hold-promotions --force-new-cluster --changes'
   ['reattach']='HOST/6-reattach.sh target --swarm-token-file --recovery-host'
   ['remove']='HOST/5-remove.sh recovery-host --target --also --retire --reattach --remove-running --quorum-intact --approve --source-of-truth --no-repair --compare-for --ask --skip-rows --accept-divergence --rebuild --data-lost --restore-database --delete-database --cancel-task --connect-as --parallel'
   ['join']='HOST/6-join.sh target --swarm-token-file --allow-upgrade --recovery-host'
@@ -260,11 +261,13 @@ main() {
   observe_this_host
   observe_old_cluster
   report_old_cluster
+  save_doubt_about_fenced_hosts
   if is_status_only; then report_progress; fi
   warn_of_late_partition_options
   # Run any pending promotions now, unless phase 4 has to come first. It does if --plan is applying a saved restore plan.
   # Phase 4 also comes first if the Swarm has lost its leader again.
   if [[ "${NEEDS_FORCE_NEW_CLUSTER}" == 'no' && -z "${OPTIONS[--plan]:-}" ]]; then run_pending_promotions; fi
+  stop_if_other_bundle_is_needed
   while true; do
     decide
     confirm_changed_decisions
@@ -310,12 +313,21 @@ require_valid_host_options() {
   done
 }
 
-# Warns if --hold-promotions or --no-partition is given after quorum is restored, when it has no effect. Phase 1 has by
-# then decided whether to hold every database node, and has saved that decision.
+# Makes the held nodes wait for their fenced hosts, if the old cluster is running or --hold-promotions is given. This
+# needs no confirmation, and must not wait for one: the operator may power the old cluster off instead of answering.
+save_doubt_about_fenced_hosts() {
+  local LOG_FILE="${DATA_DIR_OF["${HOST}"]}/plan-recovery/log" LOG_NAME="recover@${HOST}"
+  if is_status_only || [[ -z "${HELD_SCOPES}" ]]; then return 0; fi
+  # Rarely: the old cluster is running, or --hold-promotions is given late
+  if [[ -n "${OLD_CLUSTER_HOSTS}${OPTIONS['--hold-promotions']:-}" ]]; then make_holds_wait_for_fenced_hosts; fi
+}
+
+# Warns if --hold-promotions or --no-partition is given too late. Once the recovery is announced, no primary is held any
+# more. Once phase 4 has begun, no hold is loosened.
 warn_of_late_partition_options() {
   if [[ -z "${FINISHED_PHASES}" ]]; then return; fi
-  if [[ -n "${OPTIONS['--hold-promotions']:-}" ]] && is_restored_data_current; then
-    warn '--hold-promotions has no effect, because quorum has already been restored without that option. If an instance returns with newer commits, see Rows that were set aside in no-primary.md'
+  if [[ -n "${OPTIONS['--hold-promotions']:-}" && "${IS_ANNOUNCED}" == 'yes' ]] && is_restored_data_current; then
+    warn '--hold-promotions has no effect on a node that has a primary, because quorum has already been restored without that option. If an instance returns with newer commits, see Rows that were set aside in no-primary.md'
   elif [[ -n "${OPTIONS['--no-partition']:-}" && -n "${HELD_SCOPES}" ]] && ! is_restored_data_current; then
     warn '--no-partition has no effect once quorum has been restored. To promote a node without waiting for its absent instances, use --promote'
   fi
@@ -377,6 +389,7 @@ readonly TRANSITIONS='
   clients    find_next_unreplaced_client     hand-over
   clients    find_quarantined_client         hand-over
   databases  find_missing_server_for_status  hand-over
+  databases  find_server_to_replace_first    join-first
   databases  needs_instances_re_added        run re-add
   verify     has_every_primary               run verify
   verify     can_set_up_recovery_host        set-up
@@ -682,6 +695,15 @@ find_unreplaced_server() {
 # have not. Always fails in a real run, which first retries the databases, and names the server only if they fail again.
 find_missing_server_for_status() { is_status_only && [[ "${INCIDENT}" == checked* ]] && find_unreplaced_server; }
 
+# Succeeds if this run has just removed a server, but has had to leave a database for later. The replacement should join
+# first, because another attempt at that database could take long and fail again, while etcd lacks a voting member.
+find_server_to_replace_first() {
+  local role
+  [[ -n "${UNFINISHED_DATABASES}" && -z "${ELSEWHERE}" ]] && find_host_to_replace || return
+  read -r _ role _ <<<"${ROW}"
+  [[ "${role}" == 'join' ]]
+}
+
 # Succeeds if a replaced host may still lack the database instances that it had before.
 needs_instances_re_added() { [[ "${LACKS_INSTANCES}" != 'no' ]]; }
 
@@ -834,6 +856,7 @@ act() {
     set-up) set_up_this_server ;;
     not-set-up) finish 3 here "The recovery is not finished, because ${HOST} is not set up. Follow the advice above, then run recover.sh again." ;;
     hand-over) continue_on_other_host "${ROW}" ;;
+    join-first) refer_to_replacement_despite_databases 3 ;;
     wait) finish_with_quorum_intact ;;
     idle) finish 78 stopped 'Quorum is intact, and no recovery is in progress.' ;;
     unread)
@@ -904,7 +927,7 @@ run_pending_promotions() {
   if [[ -z "${RECORDS}" ]] || ! has_joined "${HOST}" "${API_URL_OF["${HOST}"]}"; then return 0; fi
   work=$(list_local_pending_promotions)
   if [[ -z "${work}${OPTIONS[--promote]:-}" ]]; then return; fi
-  run_script databases/promote.sh promote '--host --recovery-host --promote --also'
+  run_script databases/promote.sh promote '--host --recovery-host --promote --also --hold-promotions'
   if is_rolled_back; then finish 0 finished 'The rollback is finished.'; fi
 }
 
@@ -959,6 +982,11 @@ run_script() {
     load_local_etcd_login
     observe_cluster
     if [[ -n "${OLD_CLUSTER_HOSTS}" ]]; then observe_old_cluster; fi
+  fi
+  # A database that could not drop a lost host is left to the re-add script. The host itself has been removed.
+  if [[ "${role}" == 'remove' ]] && ((status == 1 || status == 75)); then
+    UNFINISHED_DATABASES=$(read_summary 'Left for later')
+    if [[ -n "${UNFINISHED_DATABASES}" ]]; then status=0; fi
   fi
   if ((status != 0)) && ! is_failure_tolerated "${role}" "${status}"; then
     handle_script_failure "${status}" "${script}" "${role}" "${flags}"
@@ -1042,11 +1070,11 @@ get_log_size() {
 }
 
 # Handles a failed script. If the script lacks an input, asks the operator for it and retries. If the re-add script has
-# refused to run, carries on, so that the cluster is still verified and backups resume. Such a refusal usually means
-# that applications must first pause their writes. After any other failure, ends the run with advice.
+# refused to run, or an update keeps failing, carries on, so that the other databases are still verified and backups
+# resume. After any other failure, ends the run with advice.
 handle_script_failure() {
   local status="$1" script="$2" role="$3" flags="$4"
-  local unread
+  local stuck unread
   if ((status == 130 || status == 143)); then finish_after_interrupt "${status}"; fi
   if ((status == 137)); then report_error "${script} was killed, and could not finish" 'run recover.sh again'; fi
   if has_requested_option --from || has_requested_option --identity || has_requested_option --confirm; then
@@ -1058,7 +1086,8 @@ handle_script_failure() {
     resume_earlier_recovery
     if [[ -n "${FINISHED_PHASES}" ]]; then return; fi
   fi
-  if [[ "${role}" == 're-add' ]] && ((status == 78)); then
+  stuck=$(read_summary Stuck)
+  if [[ "${role}" == 're-add' ]] && [[ "${status}" == 78 || -n "${stuck}" ]]; then
     POSTPONED="${script}"
     LEFT+=('the databases lack instances')
     return
@@ -1089,7 +1118,11 @@ refer_to_host_of_held_node() {
 # update or verification has failed. etcd needs its voting members back, so the server must join despite that failure.
 refer_to_unreplaced_server() {
   local status="$1"
-  if ! find_unreplaced_server; then return 0; fi
+  if find_unreplaced_server; then refer_to_replacement_despite_databases "${status}"; fi
+}
+
+refer_to_replacement_despite_databases() {
+  local status="$1"
   LEFT+=('the databases need attention, as described above')
   record_unreplaced_hosts
   info 'The remaining servers should join without waiting for the databases, because etcd is short of voting members'
@@ -1351,10 +1384,11 @@ locate_recovery_directory() (
 
 # Succeeds if the cluster may never have lost quorum, and the operator only wants to replace, retire or reattach a host.
 may_have_kept_quorum() {
+  local lost="${OPTIONS[--replace]:-},${OPTIONS[--retire]:-},${OPTIONS[--reattach]:-}"
   if [[ -n "${OPTIONS[--fenced]:-}${OPTIONS[--from]:-}" ]]; then return 1; fi
   if is_recovery_in_state quorum-intact; then return 0; fi
-  [[ -n "${OPTIONS[--replace]:-}${OPTIONS[--retire]:-}${OPTIONS[--reattach]:-}" ]] \
-    && { is_recovery_in_state none || is_recovery_abandoned; }
+  [[ -n "${lost//,/}" ]] \
+    && { is_recovery_in_state none || is_recovery_abandoned || is_new_incident "${INCIDENT}" "${lost}"; }
 }
 
 # Loads this host's etcd credentials, if it has any. This is repeated after a script has run, because the script may
@@ -1381,12 +1415,13 @@ load_local_etcd_login() {
 #   IS_API_DOWN        yes if the API is known to be down, as opposed to a request that merely failed
 #   IS_ANNOUNCED       yes or no: whether etcd has a record of a recovery with this bundle
 #   INCIDENT           how far that recovery has come, as saved in etcd: see get_recovery_status_from_etcd
+#   OTHER_BUNDLE_RECOVERY  the ID of an unfinished recovery that the recovery host has begun with another bundle
 #   RECORDS            the recovery's keys in etcd (see read_etcd_database_state); empty on a host that cannot log in
 #   IS_ETCD_UNREAD     yes if this host has credentials, but etcd did not answer or rejected them
 observe_cluster() {
   local summary recovery_id incident set_up
   REGISTERED_HOSTS='' DOWN_HOSTS='' JOINED_HOSTS='' RETIRED_HOSTS='' WAITING_CLIENTS='' HELD_SCOPES='' RECORDS=''
-  IS_ETCD_UNREAD='no' SERVERS_TO_SET_UP='' SET_UP_STATE=''
+  IS_ETCD_UNREAD='no' SERVERS_TO_SET_UP='' SET_UP_STATE='' OTHER_BUNDLE_RECOVERY=''
   HAS_CREDENTIALS='no' LACKS_INSTANCES='no' UNRESTORED='?' IS_API_DOWN='yes' IS_ANNOUNCED='no' INCIDENT='' CLIENTS_WITHOUT_OLD_DATA=''
   CREDENTIAL_DAMAGE=$(describe_damaged_credentials "${DATA_DIR_OF["${HOST}"]}")
   if has_generated_config "${DATA_DIR_OF["${HOST}"]}" && [[ -z "${CREDENTIAL_DAMAGE}" ]]; then HAS_CREDENTIALS='yes'; fi
@@ -1406,6 +1441,10 @@ observe_cluster() {
     IFS=';' read -r WAITING_CLIENTS RETIRED_HOSTS UNRESTORED HELD_SCOPES LACKS_INSTANCES recovery_id incident set_up \
       <<<"${summary}"
     if is_recovery_of_this_bundle "${recovery_id}"; then IS_ANNOUNCED='yes' INCIDENT="${incident}"; fi
+    if [[ "${recovery_id}" == "${CLUSTER}-${RECOVERY_HOST}"-* && "${incident}" =~ ^(open|checked) ]] \
+      && is_recovery_of_other_bundle "${recovery_id}"; then
+      OTHER_BUNDLE_RECOVERY="${recovery_id}"
+    fi
     observe_missing_timers "${set_up}"
   fi
   if [[ "${LACKS_INSTANCES}" == 'no' ]] && may_need_instances_re_added; then LACKS_INSTANCES='maybe'; fi
@@ -2024,7 +2063,21 @@ suggest_fix_for_repeated_failure() {
     promote) remedy='choose the primary yourself (see no-primary.md)' ;;
     *) remedy='look the message up in errors.md' ;;
   esac
-  info "If this step keeps failing: ${remedy}"
+  if has_failed_twice; then
+    info "This step has now failed twice in the same way, so running it again is unlikely to help. Instead, ${remedy}"
+  else
+    info "If this step keeps failing: ${remedy}"
+  fi
+}
+
+# Succeeds if the error that has just occurred is among the latest errors in this host's log more than once. Only the
+# beginning of an error is compared, without numbers, because the rest may contain times and ids.
+has_failed_twice() {
+  local log="${DATA_DIR_OF["${HOST}"]}/plan-recovery/log" error repeated
+  [[ -e "${log}" ]] || return
+  error=$(read_summary Error | tail -n 1 | tr -d 0-9 | cut -c -120) || abort
+  repeated=$(sed -n 's/.*  ERROR: //p' "${log}" | tail -n 8 | tr -d 0-9 | cut -c -120 | sort | uniq -d) || abort
+  [[ -n "${error}" ]] && has_match -xF -- "${error}" <<<"${repeated}"
 }
 
 # Ends the run by telling the operator that no recovery is needed: the stopped servers only have to be started.
@@ -2032,6 +2085,16 @@ finish_with_quorum_intact() {
   info "A recovery is needed only if a disk is lost or damaged. In that case, run bash recover.sh on ${RECOVERY_HOST}, and answer replace, retire or reattach"
   info 'If a recovery is unfinished, run bash recover.sh again once every server is up'
   finish 0 elsewhere "Quorum is intact. Start ${ABSENT_VOTERS}, which rejoins without any script. Stop no other server until then."
+}
+
+# Ends the run if the cluster is in the middle of a recovery that another bundle has begun. This bundle would take that
+# cluster for one that has yet to be restored, and send the operator to the recovery host, which would send them back.
+# A recovery that this bundle is beginning goes on, because it is about to replace the other recovery's ID in etcd.
+stop_if_other_bundle_is_needed() {
+  local bundle
+  if [[ -z "${OTHER_BUNDLE_RECOVERY}" || -n "${OPTIONS['--quorum-intact']:-}" ]] || is_restoring_etcd; then return 0; fi
+  bundle=$(describe_bundle_of_recovery "${OTHER_BUNDLE_RECOVERY}")
+  finish 78 stopped "The unfinished recovery was begun with another bundle. On ${HOST}, use ${bundle}, which ${RECOVERY_HOST} has."
 }
 
 # Ends a recovery that has no steps left. A database may still need the operator's decision, which verification shows as
@@ -2042,8 +2105,36 @@ finish_with_recovery_result() {
   if [[ -n "${undecided}" ]]; then
     finish 3 here "The cluster is back, but ${undecided} still needs your decision. Do what the table above says, then run recover.sh again."
   fi
-  if [[ "${HOST}" != "${RECOVERY_HOST}" ]]; then info "For the state of the databases, run bash recover.sh --status on ${RECOVERY_HOST}"; fi
+  if [[ "${HOST}" != "${RECOVERY_HOST}" ]]; then
+    stop_if_verification_is_outdated
+    info "For the state of the databases, run bash recover.sh --status on ${RECOVERY_HOST}"
+  fi
   finish 0 finished 'The recovery is finished.'
+}
+
+# Ends the run if a host has failed, or a warning about missing rows has been saved, since the last verification. Only
+# the recovery host verifies the cluster in every run. Other hosts read the result from etcd, which may be months old.
+stop_if_verification_is_outdated() {
+  local now health
+  local -a registered
+  mapfile -t registered <<<"${REGISTERED_HOSTS}"
+  now=$(date +%s)
+  # A host sends a heartbeat every 15 s. One that has missed its heartbeat must answer on its API instead.
+  health=$(probe_health_of_hosts "$((now - 20))" "${registered[@]}") || health='the API has stopped answering'
+  if [[ "${health}" != 'healthy' ]]; then
+    finish 75 stopped "The cluster is not healthy: ${health}. If a host is down, start it. If that does not help, run bash recover.sh on ${RECOVERY_HOST}."
+  elif has_open_warnings; then
+    info 'A warning about missing rows has been saved since the last verification'
+    ROW=$(find_script_row "${RECOVERY_HOST}" verify)
+    continue_on_other_host "${ROW}"
+  fi
+}
+
+# Succeeds if etcd has a warning about missing rows that nobody has accepted, for a database that still exists.
+has_open_warnings() {
+  # shellcheck disable=SC2016  # a jq variable
+  is_true '[.instances[].database] as $databases | .repairs + (.warnings | map_values(select(.accepted_in == "")))
+    | any(keys[]; IN(split("/")[0]; $databases[]))' <<<"${RECORDS}"
 }
 
 report_old_cluster() {
@@ -2774,6 +2865,7 @@ get_restore_plan_field() {
 # records that answer. Earlier releases had no restore plan, and recorded it in the marker file `current`.
 is_restored_data_current() {
   local rule
+  if has_recorded_step doubted; then return 1; fi # phase 4 has overruled the restore plan
   rule=$(get_restore_plan_field .promotion.rule) || abort
   [[ "${rule}" == 'keep-primaries' ]] || { [[ -z "${rule}" ]] && has_recovery_file current; }
 }
@@ -3020,6 +3112,35 @@ is_registered() {
   is_listed "${host}" "${REGISTERED_HOSTS}"
 }
 
+# Prints `healthy` if all the given hosts are healthy, and otherwise the first problem. The API's word is not enough,
+# because it lists a dead host as healthy for another 30 s. So each host must also answer on its own API, or have sent a
+# heartbeat after the Unix time in the first argument.
+probe_health_of_hosts() {
+  local since="$1"
+  local statuses
+  statuses=$(api_query /v1/hosts -r '.hosts[] | "\(.id) \(.status.state) \(.status.updated_at)"') || return
+  query_each_in_parallel "${*:2}" probe_host_health "${since}" "${statuses}" | print_first_unhealthy_status
+}
+
+# Prints `healthy` if the API lists a host as healthy and the host shows signs of life. Otherwise prints the problem.
+probe_host_health() {
+  local since="$1" statuses="$2" host="$3"
+  local entry state updated_at reported api_state
+  entry=$(sed -n "s/^${host} //p" <<<"${statuses}") || return
+  read -r state updated_at <<<"${entry}"
+  if [[ "${state}" != 'healthy' ]]; then
+    echo "${host} is ${state:-not listed}"
+  elif reported=$(date -d "${updated_at}" +%s) && ((reported > since)); then
+    echo healthy
+  else
+    api_state=$(probe_api "${API_URL_OF["${host}"]:-}" 3) || return
+    if [[ "${api_state}" == 'serving' ]]; then echo healthy; else echo "${host} has not reported since ${updated_at}"; fi
+  fi
+}
+
+# Reads one health status per line, and prints the first unhealthy status. If there is none, prints `healthy`.
+print_first_unhealthy_status() { awk '$0 != "healthy" && first == "" { first = $0 } END { print first == "" ? "healthy" : first }'; }
+
 # ==== 13. Hosts =======================================================================================================
 # Lets a new or emptied machine join the cluster as a host, after any data of its dropped instances has been moved
 # aside. This also works in a cluster that has kept its quorum.
@@ -3159,7 +3280,7 @@ read_etcd_state_under_key_root() {
   local requests response values value
   printf -v requests 'get --prefix %s\n' "${prefixes[@]/#\//${root}/}" /patroni/ \
     plan-recovery/{accepted,cleared,holds,losses,promotions,quarantine,removed}/ \
-    plan-recovery/{repairs,restore,retired,schemas,set-up,timelines,verdicts}/
+    plan-recovery/{repairs,restore,retired,schemas,set-up,timelines,verdicts,warnings}/
   response=$(printf '\n%s\n\n' "${requests}"$'get plan-recovery\nget plan-recovery/incident\n' | etcdctl_timed txn -w json) || return
   values=$(grep -o '"H4sI[^"]*' <<<"${response}") || has_exit_status 1 || return # gzip's signature in base64
   for value in ${values//\"/}; do
@@ -3235,7 +3356,7 @@ jq_decode_records() {
       instances: [below("\($root)/instances/")[] | {id: .instance_id, host: .host_id, database: .database_id,
         scope: "\(.database_id):\(.node_name)", created_at}]}
       + ([("accepted baselines cleared holds losses promotions quarantine removed repairs restore retired schemas",
-          "set-up timelines verdicts" | . / " ")[]
+          "set-up timelines verdicts warnings" | . / " ")[]
         as $folder | {($folder): below("plan-recovery/\($folder)/")}] | add)
     # Keep a quarantine only if the `created_at` saved with it matches the instance'\''s. An instance that was
     # removed and added again has the same id, but must not inherit the old quarantine.
@@ -3261,7 +3382,7 @@ jq_summarize_records() {
   jq '
     def includes_registered_host: any(.[]; IN($registered / "\n" | .[]));
     # Whether the re-add script still has work to do for one database, to restore what removed hosts had.
-    def has_work: .copied[0] or .closed[0] or .first_backups[0] or (.hosts | keys | includes_registered_host)
+    def has_work: .lost_hosts[0] or .copied[0] or .closed[0] or .first_backups[0] or (.hosts | keys | includes_registered_host)
       or (.voters and ($servers / " " - .voters | includes_registered_host));
 
     [([.quarantine[].host] - $servers / " " | unique), (.retired, .restore, .holds | keys),
@@ -3290,6 +3411,18 @@ is_recovery_of_this_bundle() {
   local recovery_id="$1"
   [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ ]] \
     || [[ "${recovery_id}" =~ ^"${CLUSTER}-${RECOVERY_HOST}"-[0-9a-f]+-[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
+}
+
+# Succeeds if the recovery with the given ID was begun with another bundle, whichever its recovery host is.
+is_recovery_of_other_bundle() {
+  local recovery_id="$1"
+  [[ -n "${recovery_id}" && "${recovery_id}" != *-"${RUN_DIGEST}"-* && "${recovery_id}" != *."${PLAN_FAMILY}"* ]]
+}
+
+# Prints how the operator can recognize the bundle that began a recovery. The argument is the recovery's name or ID.
+describe_bundle_of_recovery() {
+  local without_number="${1%-*}"
+  echo "the bundle whose recover.sh contains ${without_number##*-}"
 }
 
 # Lets a bundle that was recompiled with other timeouts continue the current recovery. Sets PLAN, this bundle's ID, to
@@ -3466,8 +3599,7 @@ probe_quorum_of_running_voters() {
 # Two facts count even if the record lacks them: the original data has been set aside, and the start guard is open. A
 # power cut can come between a change and its line in the record, and the record may have been deleted by accident.
 
-# Prints the state of the recovery in a directory. The state is normally the furthest stage that the recovery has
-# reached (see get_recovery_stage). These special states take precedence:
+# Prints the state of the recovery in a directory. That is its stage (see get_recovery_stage), or one of these:
 #   quorum-intact   the recovery only replaces hosts of a cluster that has kept its quorum, so nothing was restored
 #   superseded      a later recovery has begun
 #   rolling-back    a rollback has begun
@@ -3489,8 +3621,7 @@ get_recovery_state() {
   fi
 }
 
-# Prints the furthest stage that the recovery in a directory has reached, even if it was later rolled back or
-# superseded.
+# Prints the furthest stage that the recovery in a directory has reached, even if it was rolled back or superseded.
 #   on the recovery host   none, begun, restored, started (the restored cluster may have accepted writes), finished
 #   on any other host      none, begun, cleared (the host has set its old etcd data aside), rejoined
 get_recovery_stage() {
@@ -3847,6 +3978,18 @@ save_recovery_status_to_etcd() {
 is_cluster_verified() {
   local record="$1"
   has_same_items "${record%% repair:*}" "verified ${REGISTERED_HOSTS//$'\n'/ }"
+}
+
+# Succeeds if losing the given hosts (separated by commas) begins a new incident, because the previous one has ended with
+# a verification that these hosts have passed. `record` is the value of the etcd key plan-recovery/incident.
+is_new_incident() {
+  local record="$1" lost="$2"
+  local host
+  is_cluster_verified "${record}" || return
+  for host in ${lost//,/ }; do
+    if is_registered "${host}"; then return 0; fi
+  done
+  return 1
 }
 
 # Prints the databases for which the last verification has asked the operator to decide something, separated by commas.
@@ -4277,14 +4420,18 @@ jq_plan_restore() {
 
     # Returns the promotion rule. `hold-all` holds every node with replicas. `keep-primaries` has two lists:
     #   runningHosts   a primary on one of these hosts stays the primary
-    #   lostHosts      a replica that has caught up can be promoted without waiting for these hosts
+    #   lostHosts      the instances on these hosts are quarantined, or their nodes are held
+    # With `mayFailOver`, a replica that has caught up is promoted without waiting for the lost hosts. That takes
+    # --no-partition even if the absent servers were too few to elect a leader, because a lost primary may still
+    # have acknowledged commits that it never sent.
     # A client host that does not answer counts as lost. It needs no fencing, because without etcd, Patroni
     # demotes any primary that has replicas. If only its Control Plane is down, a client host is in neither
     # list: it is not lost, but it may have rebooted.
     def promotion:
       reason_to_hold as $reason
-      | if $reason != null then {rule: "hold-all", $reason, currentRevision: null, runningHosts: [], lostHosts: []}
-        else {rule: "keep-primaries", $reason, currentRevision: leaderless_revision,
+      | {$reason, mayFailOver: ($reason == null and .options["--no-partition"] != null)}
+      + if $reason != null then {rule: "hold-all", currentRevision: null, runningHosts: [], lostHosts: []}
+        else {rule: "keep-primaries", currentRevision: leaderless_revision,
           runningHosts: ([.host] + survivors + running_clients),
           lostHosts: ([other_servers.id] - survivors + [.clients[] | select(.state == "silent").id])} end;
     # The part of a restore plan that depends on what happens to the Swarm.
@@ -4341,8 +4488,9 @@ jq_plan_restore() {
         elif $promotion.rule == "keep-primaries" and IN($primary; $up[]) then keep($primary)
         elif $isPaused then {kind: "is-paused"}
         elif $awaited == [] then promote("is-promoted")
-        elif $leader != "plan-recovery-hold" and $awaited - $promotion.lostHosts == [] then
-          promote("is-promoted-if-caught-up")
+        elif $awaited - $promotion.lostHosts == [] then
+          if $promotion.mayFailOver and $leader != "plan-recovery-hold" then promote("is-promoted-if-caught-up")
+          else {kind: "is-held", hosts: ($awaited | unique_names)} end
         # All the hosts that the node waits for are client hosts. Their Postgres may still be running, because a
         # loss of quorum is enough to make their Control Plane exit.
         elif $awaited - [$facts.servers[].id] == $awaited then
@@ -4495,6 +4643,45 @@ jq_format_effects() {
     | .[] | "  \(.subject)\(" " * ($width + 2 - (.subject | length)))\(.outcome)"' "$@"
 }
 
+# #### Rarer paths #####################################################################################################
+
+# ==== 10. Databases ===================================================================================================
+
+# == records.sh
+
+# Prints the output of an etcdctl query, or exits.
+read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
+
+# Prints the etcd keys below a prefix as {KEY: VALUE}. Values that are JSON are parsed.
+get_keys_below() {
+  local prefix="$1"
+  read_etcd get -w json --prefix "${prefix}" | jq -c --arg prefix "${prefix}" '.kvs // []
+    | map({key: (.key | @base64d | ltrimstr($prefix)), value: (.value // "" | @base64d | (fromjson? // .))})
+    | from_entries'
+}
+
+# ==== 12. Promotion ===================================================================================================
+
+# == doubt.sh
+# Makes a recovery more cautious when evidence arrives after phase 3 has decided which nodes to hold.
+#
+# Problem: the old cluster may run again at any time, and a replica may take over there. The operator then powers its
+# servers off, and no later probe sees it. The operator may also withdraw --no-partition.
+# Rule: until phase 4 has announced the recovery, every node with replicas is held after all. From then on, a node keeps
+# its primary, but a node that is still held waits for all of its instances.
+# Reason: after the announcement, applications have written to the primaries, so a hold would only add an outage. The
+# instances on lost hosts are quarantined, which keeps their commits.
+
+# Clears every hold's list of fenced hosts, so that each promotion waits for the instances on those hosts after all.
+make_holds_wait_for_fenced_hosts() {
+  local scopes scope
+  scopes=$(get_keys_below plan-recovery/holds/ | jq -r 'to_entries[] | select(.value.fenced[0]).key')
+  for scope in ${scopes}; do
+    # Change: etcdctl put plan-recovery/holds/<node> ... (the node waits for its fenced hosts after all)
+    run etcdctl_timed put "plan-recovery/holds/${scope}" '{"fenced":[]}'
+  done
+}
+
 # #### Helpers #########################################################################################################
 
 # ==== 1. Base =========================================================================================================
@@ -4506,7 +4693,7 @@ jq_format_effects() {
 # == child-scripts.sh
 # Some jobs, such as promotion and row repair, are scripts of their own, which other scripts start as one of their steps.
 
-# Succeeds if a script exists, and has its last line. Without that line, bash would do nothing, and exit with 0.
+# Succeeds if a script exists, and has its last line. An empty script cannot notice that itself, and exits with 0.
 is_complete_script() { [[ -f "$1" ]] && has_match -xF 'main "$@"' -- "$1"; }
 
 # == data-directory.sh
@@ -4542,7 +4729,7 @@ has_generated_config() {
 #
 # Problem: the wording of messages changes between releases, and a power cut can lose the end of a log.
 # Rule: an event is a line of JSON in the log, with fixed names. It is on disk before the script goes on, and syslog
-# gets a copy. A failure to record an event never stops a script, because a rollback has to work on a full disk.
+# gets its safe fields. A failure to record an event never stops a script, because a rollback must work on a full disk.
 
 # Records an event of the given kind. Each further argument is NAME=VALUE. The JSON is built by hand, because starting
 # jq would take longer than writing the event to disk.
@@ -4562,7 +4749,7 @@ record_event() {
 # only queued in memory (EVENT_QUEUE). So nothing is recorded by a dry run, or by a run that fails those checks.
 record_events() {
   local events="$1"
-  local event
+  local event fields safe='event|recovery|user|login|title|status|changes|checksum|rule|steps|subject|effect|hosts?|database|nodes?|instance|without|tables'
   if [[ -n "${EVENT_QUEUE:-}" ]]; then
     printf '%s\n' "${events}" >>"${EVENT_QUEUE}" || true
     return 0
@@ -4570,9 +4757,11 @@ record_events() {
   # Put a colon after the script's name. That tells events apart from ordinary log messages that contain JSON.
   while IFS= read -r event; do LOG_NAME="${LOG_NAME}:" log "${event}"; done <<<"${events}" || true
   flush_to_disk "${LOG_FILE}" || true
-  # Errors are not sent to syslog, because they may quote database rows, and syslog has more readers than our log.
-  if [[ "${events}" == '{"event":"error"'* ]]; then return 0; fi
-  with_timeout 2 logger --tag plan-recovery --size 8192 <<<"${LOG_NAME} ${events//$'\n'/$'\n'${LOG_NAME} }" || true
+  # Syslog has more readers than our log, so it gets only the fields that hold names, codes, numbers or a step's title.
+  # Other text may quote a row or a secret. grep prints one field per line, and cannot match a value's escaped quotes.
+  fields=$(grep -oE '[{,]"('"${safe}"')":"([^"\]|\\.)*"' <<<"${events}") || return 0
+  fields="${fields//$'\n',/,}"
+  with_timeout 2 logger --tag plan-recovery --size 8192 <<<"${LOG_NAME} ${fields//$'\n'/\}$'\n'${LOG_NAME} }}" || true
 } 2>/dev/null
 
 # == failures.sh
@@ -5424,6 +5613,7 @@ FINISHED=()
 COMPLETED_STEPS=() # what this run has done, as phrases for the summary
 LEFT=() # for the summary: the work that is left until the cluster is as redundant as before
 POSTPONED='' # the re-add script's path, if it has refused and the run has continued without it
+UNFINISHED_DATABASES='' # the databases that could not drop a host that this run has removed
 IS_PLAN_SHOWN='no' # whether the operator has been shown the restore plan in file descriptor 7
 TARGET='' # the host on which the current script acts
 IS_SET_UP_TRIED='no'

@@ -1,4 +1,6 @@
 #!/usr/bin/env bash
+awk '/\r$/ { exit } /^main "\$@"$/ { whole = 1 } END { exit !whole }' "$0" || # stops a cut-off, CRLF or piped copy
+  { echo 'Copy this file again unchanged, and run: bash FILE'; exit 64; } #
 # host-1/1-prepare.sh: save a snapshot and stop the Control Plane on host-1 (phase 1)
 #
 # Cluster acme. Run as root on host-1 (192.168.104.1), if that is the recovery host.
@@ -72,8 +74,6 @@
 #       etcd --data-dir $RUN_DIR/copy ... --force-new-cluster ...  (on a copy of etcd/, on loopback only)  [if no backup is restored]  @snapshot_local_etcd_data:8
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
-# A copy with Windows line endings, or one piped into bash, exits here.
-awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again unchanged, and run: bash FILE'; exit 64; } #
 if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with sh
   POSIXLY_CORRECT=1 # keeps a function from overriding exec
   exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" PLAN_SCRATCH="${PLAN_SCRATCH:-}" \
@@ -1753,8 +1753,7 @@ use_bundle_id_of_current_recovery() {
 # Two facts count even if the record lacks them: the original data has been set aside, and the start guard is open. A
 # power cut can come between a change and its line in the record, and the record may have been deleted by accident.
 
-# Prints the state of the recovery in a directory. The state is normally the furthest stage that the recovery has
-# reached (see get_recovery_stage). These special states take precedence:
+# Prints the state of the recovery in a directory. That is its stage (see get_recovery_stage), or one of these:
 #   quorum-intact   the recovery only replaces hosts of a cluster that has kept its quorum, so nothing was restored
 #   superseded      a later recovery has begun
 #   rolling-back    a rollback has begun
@@ -1776,8 +1775,7 @@ get_recovery_state() {
   fi
 }
 
-# Prints the furthest stage that the recovery in a directory has reached, even if it was later rolled back or
-# superseded.
+# Prints the furthest stage that the recovery in a directory has reached, even if it was rolled back or superseded.
 #   on the recovery host   none, begun, restored, started (the restored cluster may have accepted writes), finished
 #   on any other host      none, begun, cleared (the host has set its old etcd data aside), rejoined
 get_recovery_stage() {
@@ -2206,7 +2204,7 @@ run_child_script() {
   return "${status}"
 }
 
-# Succeeds if a script exists, and has its last line. Without that line, bash would do nothing, and exit with 0.
+# Succeeds if a script exists, and has its last line. An empty script cannot notice that itself, and exits with 0.
 is_complete_script() { [[ -f "$1" ]] && has_match -xF 'main "$@"' -- "$1"; }
 
 # Runs another script of this bundle, and exits if it fails. Passes on common options such as --verbose.
@@ -2315,7 +2313,7 @@ print_dry_run_detail() {
 #
 # Problem: the wording of messages changes between releases, and a power cut can lose the end of a log.
 # Rule: an event is a line of JSON in the log, with fixed names. It is on disk before the script goes on, and syslog
-# gets a copy. A failure to record an event never stops a script, because a rollback has to work on a full disk.
+# gets its safe fields. A failure to record an event never stops a script, because a rollback must work on a full disk.
 
 # Records an event of the given kind. Each further argument is NAME=VALUE. The JSON is built by hand, because starting
 # jq would take longer than writing the event to disk.
@@ -2335,7 +2333,7 @@ record_event() {
 # only queued in memory (EVENT_QUEUE). So nothing is recorded by a dry run, or by a run that fails those checks.
 record_events() {
   local events="$1"
-  local event
+  local event fields safe='event|recovery|user|login|title|status|changes|checksum|rule|steps|subject|effect|hosts?|database|nodes?|instance|without|tables'
   if [[ -n "${EVENT_QUEUE:-}" ]]; then
     printf '%s\n' "${events}" >>"${EVENT_QUEUE}" || true
     return 0
@@ -2343,13 +2341,14 @@ record_events() {
   # Put a colon after the script's name. That tells events apart from ordinary log messages that contain JSON.
   while IFS= read -r event; do LOG_NAME="${LOG_NAME}:" log "${event}"; done <<<"${events}" || true
   flush_to_disk "${LOG_FILE}" || true
-  # Errors are not sent to syslog, because they may quote database rows, and syslog has more readers than our log.
-  if [[ "${events}" == '{"event":"error"'* ]]; then return 0; fi
-  with_timeout 2 logger --tag plan-recovery --size 8192 <<<"${LOG_NAME} ${events//$'\n'/$'\n'${LOG_NAME} }" || true
+  # Syslog has more readers than our log, so it gets only the fields that hold names, codes, numbers or a step's title.
+  # Other text may quote a row or a secret. grep prints one field per line, and cannot match a value's escaped quotes.
+  fields=$(grep -oE '[{,]"('"${safe}"')":"([^"\]|\\.)*"' <<<"${events}") || return 0
+  fields="${fields//$'\n',/,}"
+  with_timeout 2 logger --tag plan-recovery --size 8192 <<<"${LOG_NAME} ${fields//$'\n'/\}$'\n'${LOG_NAME} }}" || true
 } 2>/dev/null
 
-# Logs and counts a command that changes something. The count is reported when the script ends. Each change appends one
-# byte to a file, because a counter variable would miss the changes made in subshells.
+# Logs and counts a command that changes something. It counts in a file, because a variable would miss subshells.
 log_change() {
   local command="$1"
   debug "run: ${command}"
@@ -3334,8 +3333,7 @@ print_title() {
   fi
 }
 
-# Prints the heading under which AUDIT.md, the review document, describes this script. The heading is printed only under
-# recover.sh, and only if the previous script had a different heading.
+# Under recover.sh, prints the heading of this script's part of AUDIT.md, unless the previous script was in that part.
 print_review_section_title() {
   local last
   if ! is_run_by_recover_sh; then return 0; fi

@@ -1,4 +1,6 @@
 #!/usr/bin/env bash
+awk '/\r$/ { exit } /^main "\$@"$/ { whole = 1 } END { exit !whole }' "$0" || # stops a cut-off, CRLF or piped copy
+  { echo 'Copy this file again unchanged, and run: bash FILE'; exit 64; } #
 # host-1/3-rewrite.sh: verify that host-1 is the only voting member, and invalidate old etcd auth tokens (phase 3)
 #
 # Cluster acme. Run as root on host-1 (192.168.104.1), if that is the recovery host.
@@ -25,6 +27,7 @@
 #   ---- main         the list of preflight checks, and the list of steps. Start here
 #   #### Steps        every change on the usual path, in the order of the steps
 #   #### Checks       what the usual path reads and requires. A review of that path can stop here
+#   #### Rarer paths  what only an unusual incident or a failure reaches
 #   #### Helpers      messages, options, waits and files, which all scripts share
 #   ---- runtime      the dry run, the lock, the log and error handling, which the scripts share
 #
@@ -47,10 +50,11 @@
 #   start_restored_etcd:
 #       etcdctl defrag  [rarely, if etcd had reached its quota]  @clear_alarms:10
 #       etcdctl alarm disarm  [rarely, if etcd had an alarm]  @clear_alarms:17
+#   block_unsafe_promotions:  [if a database node has replicas]
+#       etcdctl user grant-role instance-<instance> ...  [rarely, if the node's primary was trusted earlier, and a replica was quarantined as a precaution]  @end_quarantine:4
+#       etcdctl del plan-recovery/quarantine/<instance>  [rarely, if the node's primary was trusted earlier, and a replica was quarantined as a precaution]  @end_quarantine:6
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
-# A copy with Windows line endings, or one piped into bash, exits here.
-awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again unchanged, and run: bash FILE'; exit 64; } #
 if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with sh
   POSIXLY_CORRECT=1 # keeps a function from overriding exec
   exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" PLAN_SCRATCH="${PLAN_SCRATCH:-}" \
@@ -103,6 +107,8 @@ readonly -a CHANGES=(
   'stop_restored_etcd|||  {chown,chmod,chcon} ... etcd  (gives the restored data its owner and permissions)'
   'start_restored_etcd|||  etcdctl defrag  [rarely, if etcd had reached its quota]'
   'start_restored_etcd|||  etcdctl alarm disarm  [rarely, if etcd had an alarm]'
+  'block_unsafe_promotions||  [if a database node has replicas]|  etcdctl user grant-role instance-<instance> ...  [rarely, if the node'\''s primary was trusted earlier, and a replica was quarantined as a precaution]'
+  'block_unsafe_promotions||  [if a database node has replicas]|  etcdctl del plan-recovery/quarantine/<instance>  [rarely, if the node'\''s primary was trusted earlier, and a replica was quarantined as a precaution]'
 )
 declare IRREVERSIBLE=''
 
@@ -466,8 +472,9 @@ may_member_be_corrupt() {
 #   hold-all         every node with replicas
 #   keep-primaries   the same, except where the restore plan lists the primary's host as still running
 block_unsafe_promotions() {
-  local nodes node leader_host lost_hosts="${RESTORE[lostHosts]:-}"
+  local nodes node leader_host fenced_hosts='' lost_hosts="${RESTORE[lostHosts]:-}"
   lost_hosts="${lost_hosts// /,}"
+  if [[ -n "${RESTORE[mayFailOver]:-}" ]]; then fenced_hosts="${lost_hosts}"; fi
   nodes=$(get_nodes_with_replicas)
   if [[ -z "${nodes}" ]]; then return 0; fi
   if ! has_recovery_file nodes; then record_restored_leaders <<<"${nodes}"; fi
@@ -477,8 +484,8 @@ block_unsafe_promotions() {
       block_node_promotion "${node}" ''
     elif is_listed "${leader_host:-none}" "${RESTORE[runningHosts]}"; then
       quarantine_lost_replicas "${node}" "${lost_hosts}"
-    elif is_true '.leader != "plan-recovery-hold"' <<<"${node}"; then
-      block_node_promotion "${node}" "${lost_hosts}"
+    else
+      block_node_promotion "${node}" "${fenced_hosts}"
     fi </dev/null
   done <<<"${nodes}"
 }
@@ -494,13 +501,13 @@ record_restored_leaders() {
 # Holds a node: blocks every promotion in it, by setting its Patroni leader key to a member that does not exist. Also
 # records which hosts are fenced, so that an up-to-date replica can later be promoted without waiting for those hosts.
 # If Patroni is paused, no host is recorded as fenced. A paused Patroni does not demote its primary, so only the
-# operator can confirm that the primary is gone.
+# operator can confirm that the primary is gone. A node that is held already never gains a fenced host, because the
+# reason for its earlier hold still applies.
 block_node_promotion() {
   local node="$1" fenced_hosts="$2"
   local scope record
   scope=$(jq -r .scope <<<"${node}")
-  record=$(jq -c --arg hosts "${fenced_hosts}" \
-    'if .is_paused then {fenced: [], was_paused: true} else {fenced: ($hosts / ",")} end' <<<"${node}")
+  record=$(jq_record_hold -c --arg hosts "${fenced_hosts}" <<<"${node}")
   write_promotion_hold_file "${scope}"
   # Also delete Patroni's member keys, which were restored with etcd and may be stale. A running Patroni writes its key
   # again, so from then on the member keys show which instances are really running.
@@ -514,6 +521,8 @@ del --prefix /patroni/${scope}/members/
 
 
 END
+  # Rarely: the node's primary was trusted earlier, and a replica was quarantined as a precaution
+  lift_precautionary_quarantines "${node}"
   info "Holding ${scope}: it has no primary until its instances have been compared. Its running instances still serve reads"
 }
 
@@ -558,7 +567,7 @@ read_etcd_state_under_key_root() {
   local requests response values value
   printf -v requests 'get --prefix %s\n' "${prefixes[@]/#\//${root}/}" /patroni/ \
     plan-recovery/{accepted,cleared,holds,losses,promotions,quarantine,removed}/ \
-    plan-recovery/{repairs,restore,retired,schemas,set-up,timelines,verdicts}/
+    plan-recovery/{repairs,restore,retired,schemas,set-up,timelines,verdicts,warnings}/
   response=$(printf '\n%s\n\n' "${requests}"$'get plan-recovery\nget plan-recovery/incident\n' | etcdctl_timed txn -w json) || return
   values=$(grep -o '"H4sI[^"]*' <<<"${response}") || has_exit_status 1 || return # gzip's signature in base64
   for value in ${values//\"/}; do
@@ -585,7 +594,7 @@ jq_decode_records() {
       instances: [below("\($root)/instances/")[] | {id: .instance_id, host: .host_id, database: .database_id,
         scope: "\(.database_id):\(.node_name)", created_at}]}
       + ([("accepted baselines cleared holds losses promotions quarantine removed repairs restore retired schemas",
-          "set-up timelines verdicts" | . / " ")[]
+          "set-up timelines verdicts warnings" | . / " ")[]
         as $folder | {($folder): below("plan-recovery/\($folder)/")}] | add)
     # Keep a quarantine only if the `created_at` saved with it matches the instance'\''s. An instance that was
     # removed and added again has the same id, but must not inherit the old quarantine.
@@ -603,10 +612,10 @@ jq_decode_records() {
 #   synchronous   with synchronous_mode, the instances that are sure to have every acknowledged commit. If a
 #                 commit needs only some of the standbys (quorum mode), only the primary is sure to have it
 #   instances     the node's instances. `is_registered` means that an instance has a Patroni member key, and so could
-#                 become the leader
+#                 become the leader. `quarantine` is the record of its quarantine, or null
 jq_list_replicated_nodes() {
   jq '
-    . as {$instances, $holds, patroni: $keys}
+    . as {$instances, $holds, $quarantine, patroni: $keys}
     | [$keys | to_entries[] | (.key / "/") as [$scope, $kind, $id] | select($kind == "members")
       | {$scope, $id, timeline: .value.timeline?}] as $members
     | [($instances, $members | group_by(.scope)[] | select(length > 1)[0].scope),
@@ -620,7 +629,8 @@ jq_list_replicated_nodes() {
       is_strictly_synchronous: ($config | .synchronous_mode and .synchronous_mode_strict),
       synchronous: ($keys["\($scope)/sync"] | if $mode | IN("null", "false", "off") then null
         elif $mode == "quorum" and .quorum != 0 then [.leader] else [.leader] + (.sync_standby // "") / "," end),
-      instances: [$instances[] | select(.scope == $scope) | .is_registered = IN(.id; $registered[].id)]}' "$@"
+      instances: [$instances[] | select(.scope == $scope) | .is_registered = IN(.id; $registered[].id)
+        | .id as $id | .quarantine = [$quarantine[]? | select(.id == $id)][0]]}' "$@"
 }
 
 # ==== 5. State ========================================================================================================
@@ -643,6 +653,17 @@ is_planned() {
 is_restored_from_backup() { [[ "$(<"${RUN_DIR}/source")" != "${DATA_DIR}/etcd" ]]; }
 
 # ==== 12. Promotion ===================================================================================================
+
+# == record-hold.jq
+
+# Reads a database node, and builds the record of its hold. $hosts lists the hosts that may count as fenced.
+jq_record_hold() {
+  jq '
+    ($hosts / ",") as $hosts
+    | if .is_paused or .was_paused then {fenced: [], was_paused: true}
+      elif .leader == "plan-recovery-hold" then {fenced: (.fenced - (.fenced - $hosts))}
+      else {fenced: $hosts} end' "$@"
+}
 
 # == quarantine.sh
 # Protects the data of an instance that was absent during a promotion.
@@ -825,8 +846,7 @@ require_matching_recovery_number() {
 # Two facts count even if the record lacks them: the original data has been set aside, and the start guard is open. A
 # power cut can come between a change and its line in the record, and the record may have been deleted by accident.
 
-# Prints the state of the recovery in a directory. The state is normally the furthest stage that the recovery has
-# reached (see get_recovery_stage). These special states take precedence:
+# Prints the state of the recovery in a directory. That is its stage (see get_recovery_stage), or one of these:
 #   quorum-intact   the recovery only replaces hosts of a cluster that has kept its quorum, so nothing was restored
 #   superseded      a later recovery has begun
 #   rolling-back    a rollback has begun
@@ -848,8 +868,7 @@ get_recovery_state() {
   fi
 }
 
-# Prints the furthest stage that the recovery in a directory has reached, even if it was later rolled back or
-# superseded.
+# Prints the furthest stage that the recovery in a directory has reached, even if it was rolled back or superseded.
 #   on the recovery host   none, begun, restored, started (the restored cluster may have accepted writes), finished
 #   on any other host      none, begun, cleared (the host has set its old etcd data aside), rejoined
 get_recovery_stage() {
@@ -1176,6 +1195,31 @@ list_address_changes() {
   done | sort
 }
 
+# #### Rarer paths #####################################################################################################
+
+# ==== 12. Promotion ===================================================================================================
+
+# == quarantine.sh
+
+# Ends the quarantines that quarantine_lost_replicas has made in a node, which is now held. No instance of a held node
+# is rewound. A replica that took over elsewhere must be compared with the others, but its quarantine would set it aside.
+lift_precautionary_quarantines() {
+  local node="$1"
+  local instances instance
+  instances=$(jq -r '.instances[]
+    | select(.quarantine | . and .position == null and (.is_diverged | not)).id' <<<"${node}")
+  for instance in ${instances}; do end_quarantine "${instance}"; done
+}
+
+# Gives an instance its etcd role back, so that its Patroni can start.
+end_quarantine() {
+  local instance="$1"
+  # Change: etcdctl user grant-role instance-<instance> ...
+  run etcdctl_timed user grant-role "instance-${instance}" "instance-${instance}"
+  # Change: etcdctl del plan-recovery/quarantine/<instance>
+  run etcdctl_timed del "plan-recovery/quarantine/${instance}"
+}
+
 # #### Helpers #########################################################################################################
 
 # ==== 1. Base =========================================================================================================
@@ -1203,7 +1247,7 @@ run_child_script() {
   return "${status}"
 }
 
-# Succeeds if a script exists, and has its last line. Without that line, bash would do nothing, and exit with 0.
+# Succeeds if a script exists, and has its last line. An empty script cannot notice that itself, and exits with 0.
 is_complete_script() { [[ -f "$1" ]] && has_match -xF 'main "$@"' -- "$1"; }
 
 # Runs another script of this bundle, and exits if it fails. Passes on common options such as --verbose.
@@ -1298,7 +1342,7 @@ print_dry_run_detail() {
 #
 # Problem: the wording of messages changes between releases, and a power cut can lose the end of a log.
 # Rule: an event is a line of JSON in the log, with fixed names. It is on disk before the script goes on, and syslog
-# gets a copy. A failure to record an event never stops a script, because a rollback has to work on a full disk.
+# gets its safe fields. A failure to record an event never stops a script, because a rollback must work on a full disk.
 
 # Records an event of the given kind. Each further argument is NAME=VALUE. The JSON is built by hand, because starting
 # jq would take longer than writing the event to disk.
@@ -1318,7 +1362,7 @@ record_event() {
 # only queued in memory (EVENT_QUEUE). So nothing is recorded by a dry run, or by a run that fails those checks.
 record_events() {
   local events="$1"
-  local event
+  local event fields safe='event|recovery|user|login|title|status|changes|checksum|rule|steps|subject|effect|hosts?|database|nodes?|instance|without|tables'
   if [[ -n "${EVENT_QUEUE:-}" ]]; then
     printf '%s\n' "${events}" >>"${EVENT_QUEUE}" || true
     return 0
@@ -1326,13 +1370,14 @@ record_events() {
   # Put a colon after the script's name. That tells events apart from ordinary log messages that contain JSON.
   while IFS= read -r event; do LOG_NAME="${LOG_NAME}:" log "${event}"; done <<<"${events}" || true
   flush_to_disk "${LOG_FILE}" || true
-  # Errors are not sent to syslog, because they may quote database rows, and syslog has more readers than our log.
-  if [[ "${events}" == '{"event":"error"'* ]]; then return 0; fi
-  with_timeout 2 logger --tag plan-recovery --size 8192 <<<"${LOG_NAME} ${events//$'\n'/$'\n'${LOG_NAME} }" || true
+  # Syslog has more readers than our log, so it gets only the fields that hold names, codes, numbers or a step's title.
+  # Other text may quote a row or a secret. grep prints one field per line, and cannot match a value's escaped quotes.
+  fields=$(grep -oE '[{,]"('"${safe}"')":"([^"\]|\\.)*"' <<<"${events}") || return 0
+  fields="${fields//$'\n',/,}"
+  with_timeout 2 logger --tag plan-recovery --size 8192 <<<"${LOG_NAME} ${fields//$'\n'/\}$'\n'${LOG_NAME} }}" || true
 } 2>/dev/null
 
-# Logs and counts a command that changes something. The count is reported when the script ends. Each change appends one
-# byte to a file, because a counter variable would miss the changes made in subshells.
+# Logs and counts a command that changes something. It counts in a file, because a variable would miss subshells.
 log_change() {
   local command="$1"
   debug "run: ${command}"
@@ -1378,13 +1423,6 @@ exit_after_failed_query() {
   add_to_summary "Unread: ${subject}"
   die 1 "could not read ${subject//_/ } for ${caller} (line ${line}, ${cause})" \
     "run this script again${option}, to finish what is left: ${CURRENT_STEP:-the preflight checks and all steps}"
-}
-
-# Runs jq with these arguments, and succeeds unless the result is false or null. Aborts if jq fails or prints nothing.
-is_true() {
-  local answer
-  answer=$(jq -c "$@") && [[ -n "${answer}" ]] || abort
-  [[ "${answer}" != 'false' && "${answer}" != 'null' ]]
 }
 
 # Runs grep with these arguments, and succeeds if a line matches. Aborts if grep itself fails.
@@ -2178,8 +2216,7 @@ print_title() {
   fi
 }
 
-# Prints the heading under which AUDIT.md, the review document, describes this script. The heading is printed only under
-# recover.sh, and only if the previous script had a different heading.
+# Under recover.sh, prints the heading of this script's part of AUDIT.md, unless the previous script was in that part.
 print_review_section_title() {
   local last
   if ! is_run_by_recover_sh; then return 0; fi

@@ -1,4 +1,6 @@
 #!/usr/bin/env bash
+awk '/\r$/ { exit } /^main "\$@"$/ { whole = 1 } END { exit !whole }' "$0" || # stops a cut-off, CRLF or piped copy
+  { echo 'Copy this file again unchanged, and run: bash FILE'; exit 64; } #
 # host-1/4-start.sh: start host-1, and verify that it serves the cluster on its own (phase 4)
 #
 # Cluster acme. Run as root on host-1 (192.168.104.1), if that is the recovery host.
@@ -13,6 +15,7 @@
 # Options:
 #   --apply   make the changes
 #   --also HOST,HOST   other hosts that are permanently lost
+#   --hold-promotions   compare the instances of every node before any is promoted, even if a partition is ruled out
 #   --force-new-cluster   the Swarm has lost its leader since the restore: make this host its only manager again
 #   --changes   only list the changes that this script can make
 #   --address ADDRESS   this machine's IP address, if it is not the one in the inventory
@@ -46,18 +49,24 @@
 #       etcdctl put plan-recovery/incident ...  @save_recovery_status_to_etcd:3
 #       etcdctl put plan-recovery $RECOVERY_ID  (our own key, in the Control Plane's etcd)  @publish_recovery:16
 #   restart_stale_clients:  [if the cluster has client hosts]
-#       docker service update --force <service>  (restarts each client host that kept running)  @restart_stale_clients:13
+#       docker service update --force <service>  (restarts each client host that kept running)  @restart_stale_clients:8
 #   report_unknown_databases:  [if a network partition has not been ruled out]
 #       etcdctl put plan-recovery/repairs/<instance> ...  @warn_of_unknown_instances:14
 #   ONLY ON RARER PATHS
+#   hold_all_nodes_after_all:  [rarely, if the old cluster has had a leader since phase 4 began, or --hold-promotions is given late]
+#       docker service scale control-plane_host-1=0  @stop_service:3
+#       docker kill <container>  (of control-plane_host-1)  @kill_control_plane_containers:5
+#       etcd --data-dir etcd ...  (temporary, with clients on loopback)  @hold_all_nodes_after_all:8
+#       etcdctl txn  (holds a node: writes plan-recovery/holds/<node> and /patroni/<node>/leader, and deletes failover and members/ there)  @block_node_promotion:14
+#       etcdctl user grant-role instance-<instance> ...  [rarely, if the node's primary was trusted earlier, and a replica was quarantined as a precaution]  @end_quarantine:4
+#       etcdctl del plan-recovery/quarantine/<instance>  [rarely, if the node's primary was trusted earlier, and a replica was quarantined as a precaution]  @end_quarantine:6
+#       {chown,chmod,chcon} ... etcd  (gives the restored data its owner and permissions)  @set_restored_data_owner:7
 #   verify_overlay_networking:
 #       ip rule del pref 1 ipproto udp sport 7946 blackhole  [rarely, if a script was killed while it forced a new Swarm cluster]  @unmute_gossip:4
 #   publish_recovery:
 #       etcdctl put plan-recovery/from-backup $RECOVERY_ID  [rarely, if a backup is restored]  @publish_recovery:7
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
-# A copy with Windows line endings, or one piped into bash, exits here.
-awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again unchanged, and run: bash FILE'; exit 64; } #
 if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with sh
   POSIXLY_CORRECT=1 # keeps a function from overriding exec
   exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" PLAN_SCRATCH="${PLAN_SCRATCH:-}" \
@@ -84,7 +93,10 @@ readonly -a RETURNING_SERVERS=('host-2' 'host-3')
 readonly PREPARE_SCRIPT='host-1/1-prepare.sh'
 readonly CLUSTER='acme'
 readonly PLAN_FAMILY='4e87e8d7'
+readonly LOOPBACK_ETCD='https://127.0.0.1:32379'
 readonly STACK='control-plane'
+readonly OWNER='reference'
+readonly DEADLINE_STOP='60'
 readonly DEADLINE_SWARM='120'
 readonly DEADLINE_ETCD='60'
 readonly DEADLINE_API='180'
@@ -118,6 +130,7 @@ readonly -A DATA_DIR_OF=(
 readonly -A OPTION_SYNTAX=(
   ['--apply']=''
   ['--also']='HOST,HOST'
+  ['--hold-promotions']=''
   ['--force-new-cluster']=''
   ['--changes']=''
   ['--address']='ADDRESS'
@@ -134,6 +147,13 @@ readonly -a CHANGES=(
   'publish_recovery|||  etcdctl put plan-recovery %{RECOVERY_ID}  (our own key, in the Control Plane'\''s etcd)'
   'restart_stale_clients||  [if the cluster has client hosts]|  docker service update --force <service>  (restarts each client host that kept running)'
   'report_unknown_databases||  [if a network partition has not been ruled out]|  etcdctl put plan-recovery/repairs/<instance> ...'
+  'hold_all_nodes_after_all||  [rarely, if the old cluster has had a leader since phase 4 began, or --hold-promotions is given late]|  docker service scale control-plane_host-1=0'
+  'hold_all_nodes_after_all||  [rarely, if the old cluster has had a leader since phase 4 began, or --hold-promotions is given late]|  docker kill <container>  (of control-plane_host-1)'
+  'hold_all_nodes_after_all||  [rarely, if the old cluster has had a leader since phase 4 began, or --hold-promotions is given late]|  etcd --data-dir etcd ...  (temporary, with clients on loopback)'
+  'hold_all_nodes_after_all||  [rarely, if the old cluster has had a leader since phase 4 began, or --hold-promotions is given late]|  etcdctl txn  (holds a node: writes plan-recovery/holds/<node> and /patroni/<node>/leader, and deletes failover and members/ there)'
+  'hold_all_nodes_after_all||  [rarely, if the old cluster has had a leader since phase 4 began, or --hold-promotions is given late]|  etcdctl user grant-role instance-<instance> ...  [rarely, if the node'\''s primary was trusted earlier, and a replica was quarantined as a precaution]'
+  'hold_all_nodes_after_all||  [rarely, if the old cluster has had a leader since phase 4 began, or --hold-promotions is given late]|  etcdctl del plan-recovery/quarantine/<instance>  [rarely, if the node'\''s primary was trusted earlier, and a replica was quarantined as a precaution]'
+  'hold_all_nodes_after_all||  [rarely, if the old cluster has had a leader since phase 4 began, or --hold-promotions is given late]|  {chown,chmod,chcon} ... etcd  (gives the restored data its owner and permissions)'
   'verify_overlay_networking|||  ip rule del pref 1 ipproto udp sport 7946 blackhole  [rarely, if a script was killed while it forced a new Swarm cluster]'
   'publish_recovery|||  etcdctl put plan-recovery/from-backup %{RECOVERY_ID}  [rarely, if a backup is restored]'
 )
@@ -150,11 +170,16 @@ preflight() {
     require_guards_to_pass start
   fi
   require_readable_etcd_credentials "${DATA_DIR}"
+  if must_hold_all_nodes_after_all; then require_etcd_tools 'etcd' 'etcdctl'; fi
   export ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}"
 }
 
 apply() {
   if is_swarm_to_be_forced; then run_rare_step new-swarm force-new-cluster; fi
+  if must_hold_all_nodes_after_all; then
+    # Rarely: the old cluster has had a leader since phase 4 began, or --hold-promotions is given late
+    step "4.1 Stop ${SERVICE}, and hold every database node with replicas after all" hold_all_nodes_after_all
+  fi
   step "4.1, 4.2 Start ${SERVICE}, and wait for the API at ${API_URL}" start_restored_service
   if ! is_service_start_allowed; then
     step "4.3, 4.4 Verify that etcd is healthy, with ${HOST} as its only voting member" verify_restored_etcd
@@ -188,6 +213,10 @@ describe_effects() {
     add_irreversible_effect "every container on ${HOST} restarts"
   fi
   announce_planned_effect "${HOST}" serves 'serves the restored cluster. Nothing is restored again'
+  if must_hold_all_nodes_after_all; then
+    announce_planned_effect databases held 'may have failed over elsewhere. Each node with replicas is read-only until its instances have been compared'
+    add_irreversible_effect 'promoting a replica'
+  fi
   if ! has_started_restored_cluster; then add_irreversible_effect 'starting the restored cluster: it accepts writes, which a rollback would lose'; fi
   has_leader=$(probe_etcd_has_leader "${RECOVERY_ETCD}")
   if [[ "${has_leader}" == 'yes' ]]; then
@@ -415,13 +444,13 @@ get_step_time() {
 # Change: docker service update --replicas 1 ... ${SERVICE}
 start_service() { update_and_unblock_service "${SERVICE}" --replicas 1; }
 
-# Exits with Swarm's error if a service has failed to start. Passes if a task is running, or if Docker cannot list the
-# tasks. Reads the two newest tasks, because a task that is waiting to restart does not show the previous task's error.
+# Exits with Swarm's error if a service has failed to start during a wait of `limit` seconds that has just ended. Passes
+# if a task is running, or if Docker cannot list the tasks.
 require_no_service_error() {
-  local service="$1"
+  local service="$1" limit="$2"
   local error
   error=$(docker_once service ps --no-trunc --format '{{.CurrentState}} {{.Error}}' "${service}" 2>/dev/null \
-    | awk '$1 == "Running" || NR > 2 { exit } /"/ { print; exit }') || true
+    | find_recent_task_error "$((limit * ${WAIT_FACTOR:-1}))") || true
   if [[ "${error}" == Pending* ]]; then
     # Swarm stops trying to schedule a task if its service is updated while the task's node is down.
     die 75 "${service} does not start: ${error}" \
@@ -430,6 +459,21 @@ require_no_service_error() {
     die 75 "${service} does not start: ${error}" \
       "correct the cause (docker service logs ${service} may say more), then run this script again"
   fi
+}
+
+# Reads a service's tasks, newest first, as lines such as `Failed 3 weeks ago "ERROR"`. Prints a task that has failed in
+# the last `seconds`, or that Swarm still cannot schedule. Swarm keeps old tasks, whose errors say nothing about this
+# start. Two tasks are read, because a task that is waiting to restart does not show the previous task's error.
+find_recent_task_error() {
+  local seconds="$1"
+  awk -v limit="${seconds}" '
+    $1 == "Running" || NR > 2 { exit }
+    { age = limit + 1 } # Docker rounds the age down, so the highest possible age is taken
+    $2 == "Less" { age = 1 }
+    $2 == "About" && $4 == "minute" { age = 120 }
+    $3 ~ /^second/ { age = $2 + 1 }
+    $3 ~ /^minute/ { age = ($2 + 1) * 60 }
+    /"/ && (age <= limit || $1 == "Pending") { print; exit }'
 }
 
 # == swarm/start-guard.sh
@@ -605,7 +649,7 @@ probe_service_existence() {
 wait_for_service() {
   local service="$1" limit="$2" subject="$3"
   if ! poll_until "${@:2}"; then
-    require_no_service_error "${service}"
+    require_no_service_error "${service}" "${limit}"
     die_suggesting_longer_wait "${limit}" "${subject}" "check the log of ${service} for the cause"
   fi
 }
@@ -614,7 +658,7 @@ wait_for_service() {
 # Clients for etcd and the Control Plane's API, and a temporary etcd for reading and editing etcd data while the Control Plane is stopped or has no quorum.
 # Credentials reach a client through its environment or a file, never as an argument.
 #
-# Sets: HOST_RECORDS, HOST_STATES, REGISTERED_HOSTS
+# Sets: ETCDCTL_ENDPOINTS, ETCD_PID, EXIT_HOOKS, HOST_RECORDS, HOST_STATES, REGISTERED_HOSTS
 
 # == api.sh
 
@@ -693,26 +737,6 @@ is_registered() {
 
 # Reads one health status per line, and prints the first unhealthy status. If there is none, prints `healthy`.
 print_first_unhealthy_status() { awk '$0 != "healthy" && first == "" { first = $0 } END { print first == "" ? "healthy" : first }'; }
-
-# ==== 5. State ========================================================================================================
-
-# == run-directory.sh
-# Each recovery has a directory on each host, RUN_DIR. These functions choose it and create it.
-
-has_finished_phase_4() { has_recorded_step start; }
-
-# Succeeds if the start guard lets this host's Control Plane start. The guard requires the directory joined/RECOVERY_ID,
-# which a server with old etcd data lacks. That directory is outside RUN_DIR, so that deleting RUN_DIR to free space
-# does not block the Control Plane.
-is_service_start_allowed() { [[ -d "plan-recovery/joined/${RECOVERY_ID}" ]]; }
-
-# Creates the directory that the start guard requires, so that this host's Control Plane can start.
-allow_service_start() {
-  run mkdir -p -- "plan-recovery/joined/${RECOVERY_ID}"
-  run flush_to_disk plan-recovery/joined
-}
-
-# ==== 3. Cluster ======================================================================================================
 
 # == etcd-client.sh
 
@@ -941,21 +965,6 @@ save_service_node_constraints() {
 # == restore-plan.sh
 # The restore plan lists everything that phases 1 to 4 will do. check.sh writes it, and phase 1 stores it in RUN_DIR.
 
-# Prints a field of the restore plan that phase 1 has stored for this recovery, or nothing if it cannot be read.
-get_restore_plan_field() {
-  local filter="$1"
-  if [[ ! -e "${RUN_DIR}/restore-plan.json" ]]; then return 0; fi
-  jq -Rsrc "fromjson? | objects | ${filter} | values" "${RUN_DIR}/restore-plan.json"
-}
-
-# Succeeds if the restored etcd data is known to name the current primaries, with no failover since. The restore plan
-# records that answer. Earlier releases had no restore plan, and recorded it in the marker file `current`.
-is_restored_data_current() {
-  local rule
-  rule=$(get_restore_plan_field .promotion.rule) || abort
-  [[ "${rule}" == 'keep-primaries' ]] || { [[ -z "${rule}" ]] && has_recovery_file current; }
-}
-
 # Succeeds if this recovery restores a backup, rather than this host's own etcd data.
 is_restored_from_backup() { [[ "$(<"${RUN_DIR}/source")" != "${DATA_DIR}/etcd" ]]; }
 
@@ -1107,6 +1116,17 @@ is_restoring_etcd() {
   [[ "${HOST}" == "${RECOVERY_HOST}" ]] && is_recovery_in_state begun restored started && ! has_finished_phase_4
 }
 
+# == run-directory.sh
+# Each recovery has a directory on each host, RUN_DIR. These functions choose it and create it.
+
+has_finished_phase_4() { has_recorded_step start; }
+
+# Creates the directory that the start guard requires, so that this host's Control Plane can start.
+allow_service_start() {
+  run mkdir -p -- "plan-recovery/joined/${RECOVERY_ID}"
+  run flush_to_disk plan-recovery/joined
+}
+
 # ==== 8. Swarm ========================================================================================================
 
 # == restart.sh
@@ -1120,17 +1140,25 @@ get_running_task() {
 # Restarts the Control Plane of each client host that kept running during the etcd restore. In Control Plane 0.8 and
 # later, such a host receives no more work until it restarts.
 restart_stale_clients() {
-  local restored deployed host task created_at created
+  local restored stale host
   if ! has_recorded_step started; then return; fi
   restored=$(get_step_time started)
-  deployed=$(get_hosts_with_swarm_service "$@")
+  stale=$(list_control_planes_running_since "${restored}" "$@")
+  # Change: docker service update --force <service> (restarts each client host that kept running)
+  for host in ${stale}; do run docker_retry service update --force --detach "${SERVICE_OF["${host}"]}"; done
+}
+
+# Prints those of the given hosts whose Control Plane was started no later than a Unix time.
+list_control_planes_running_since() {
+  local time="$1"
+  local deployed host task created_at created
+  deployed=$(get_hosts_with_swarm_service "${@:2}")
   for host in ${deployed}; do
     task=$(get_running_task "${SERVICE_OF["${host}"]}")
     if [[ -z "${task}" ]] || ! is_registered "${host}"; then continue; fi
     created_at=$(docker_retry inspect "${task}" | jq -r '.[0].CreatedAt')
     created=$(date -d "${created_at}" +%s)
-    # Change: docker service update --force <service> (restarts each client host that kept running)
-    if ((created <= restored)); then run docker_retry service update --force --detach "${SERVICE_OF["${host}"]}"; fi
+    if ((created <= time)); then echo "${host}"; fi
   done
 }
 
@@ -1164,7 +1192,7 @@ read_etcd_state_under_key_root() {
   local requests response values value
   printf -v requests 'get --prefix %s\n' "${prefixes[@]/#\//${root}/}" /patroni/ \
     plan-recovery/{accepted,cleared,holds,losses,promotions,quarantine,removed}/ \
-    plan-recovery/{repairs,restore,retired,schemas,set-up,timelines,verdicts}/
+    plan-recovery/{repairs,restore,retired,schemas,set-up,timelines,verdicts,warnings}/
   response=$(printf '\n%s\n\n' "${requests}"$'get plan-recovery\nget plan-recovery/incident\n' | etcdctl_timed txn -w json) || return
   values=$(grep -o '"H4sI[^"]*' <<<"${response}") || has_exit_status 1 || return # gzip's signature in base64
   for value in ${values//\"/}; do
@@ -1189,7 +1217,7 @@ jq_decode_records() {
       instances: [below("\($root)/instances/")[] | {id: .instance_id, host: .host_id, database: .database_id,
         scope: "\(.database_id):\(.node_name)", created_at}]}
       + ([("accepted baselines cleared holds losses promotions quarantine removed repairs restore retired schemas",
-          "set-up timelines verdicts" | . / " ")[]
+          "set-up timelines verdicts warnings" | . / " ")[]
         as $folder | {($folder): below("plan-recovery/\($folder)/")}] | add)
     # Keep a quarantine only if the `created_at` saved with it matches the instance'\''s. An instance that was
     # removed and added again has the same id, but must not inherit the old quarantine.
@@ -1227,7 +1255,9 @@ describe_how_to_stop_instances() {
 # A restored etcd may name a primary that has since been replaced by a failover. So a node whose primary is in doubt is
 # held: none of its instances is promoted until queries on Postgres itself have shown which one has the most commits.
 #
-# State in plan-recovery/, on disk or in etcd: holds, stopped
+# Sets: ETCDCTL_ENDPOINTS
+# State in $RUN_DIR: etcd.log
+# State in plan-recovery/, on disk or in etcd: holds, quarantine, stopped
 
 # == promote-script.sh
 # These functions run promote.sh whenever it may be needed. It is the only script that promotes a replica.
@@ -1247,7 +1277,7 @@ list_promotion_keys() {
 
 run_promote_script() {
   run_bundle_script databases/promote.sh --host "${HOST}" --recovery-host "${RECOVERY_HOST}" "$@" \
-    ${OPTIONS[--also]:+--also "${OPTIONS[--also]}"} </dev/null >&3
+    ${OPTIONS[--also]:+--also "${OPTIONS[--also]}"} ${OPTIONS['--hold-promotions']:+--hold-promotions} </dev/null >&3
 }
 
 # #### Checks ##########################################################################################################
@@ -1336,6 +1366,11 @@ select_current_recovery_dir() {
   if [[ "${RUN_DIR}" != "plan-recovery/${PLAN}"-* ]]; then select_latest_recovery_dir; fi
 }
 
+# Succeeds if the start guard lets this host's Control Plane start. The guard requires the directory joined/RECOVERY_ID,
+# which a server with old etcd data lacks. That directory is outside RUN_DIR, so that deleting RUN_DIR to free space
+# does not block the Control Plane.
+is_service_start_allowed() { [[ -d "plan-recovery/joined/${RECOVERY_ID}" ]]; }
+
 # Exits if --incident names a different recovery than the one in RUN_DIR.
 require_matching_recovery_number() {
   local number="${RUN_DIR##*-}"
@@ -1349,8 +1384,7 @@ require_matching_recovery_number() {
 # Two facts count even if the record lacks them: the original data has been set aside, and the start guard is open. A
 # power cut can come between a change and its line in the record, and the record may have been deleted by accident.
 
-# Prints the state of the recovery in a directory. The state is normally the furthest stage that the recovery has
-# reached (see get_recovery_stage). These special states take precedence:
+# Prints the state of the recovery in a directory. That is its stage (see get_recovery_stage), or one of these:
 #   quorum-intact   the recovery only replaces hosts of a cluster that has kept its quorum, so nothing was restored
 #   superseded      a later recovery has begun
 #   rolling-back    a rollback has begun
@@ -1372,8 +1406,7 @@ get_recovery_state() {
   fi
 }
 
-# Prints the furthest stage that the recovery in a directory has reached, even if it was later rolled back or
-# superseded.
+# Prints the furthest stage that the recovery in a directory has reached, even if it was rolled back or superseded.
 #   on the recovery host   none, begun, restored, started (the restored cluster may have accepted writes), finished
 #   on any other host      none, begun, cleared (the host has set its old etcd data aside), rejoined
 get_recovery_stage() {
@@ -1559,6 +1592,65 @@ load_credentials() {
   [[ -n "${ETCDCTL_USER}" ]]
 }
 
+# ==== 12. Promotion ===================================================================================================
+
+# == doubt.sh
+# Makes a recovery more cautious when evidence arrives after phase 3 has decided which nodes to hold.
+#
+# Problem: the old cluster may run again at any time, and a replica may take over there. The operator then powers its
+# servers off, and no later probe sees it. The operator may also withdraw --no-partition.
+# Rule: until phase 4 has announced the recovery, every node with replicas is held after all. From then on, a node keeps
+# its primary, but a node that is still held waits for all of its instances.
+# Reason: after the announcement, applications have written to the primaries, so a hold would only add an outage. The
+# instances on lost hosts are quarantined, which keeps their commits.
+
+# Succeeds if the operator has asked to hold promotions, or if this host has seen the old cluster go on without it.
+has_reason_to_doubt_primaries() { [[ -n "${OPTIONS['--hold-promotions']:-}" ]] || has_seen_old_cluster_leader; }
+
+# Succeeds if phase 4 has to hold every node with replicas, although the restore plan keeps their primaries.
+must_hold_all_nodes_after_all() {
+  if is_service_start_allowed || has_recorded_step held-all; then return 1; fi
+  has_recorded_step doubted || { has_reason_to_doubt_primaries && is_restored_data_current; }
+}
+
+# ==== 6. Quorum =======================================================================================================
+
+# == old-cluster.sh
+# The old cluster can run without this host: behind a network partition, or when its servers boot again. Patroni may
+# then promote a replica there, and this host's etcd data would not show that promotion.
+
+# Prints the revision at which the restore plan takes this host's etcd data to be current, or nothing if it does not.
+get_trusted_revision() { get_restore_plan_field .promotion.currentRevision; }
+
+# Succeeds if the restore plan treats this host's etcd data as current, although the old cluster has gone on without it.
+# The evidence is the file plan-recovery/leader-seen. It counts only until this host's revision has risen.
+has_seen_old_cluster_leader() {
+  local revision
+  if [[ ! -e plan-recovery/leader-seen ]]; then return 1; fi
+  revision=$(get_trusted_revision) || abort
+  [[ -n "${revision}" ]] && ((revision <= $(<plan-recovery/leader-seen)))
+}
+
+# ==== 5. State ========================================================================================================
+
+# == restore-plan.sh
+
+# Prints a field of the restore plan that phase 1 has stored for this recovery, or nothing if it cannot be read.
+get_restore_plan_field() {
+  local filter="$1"
+  if [[ ! -e "${RUN_DIR}/restore-plan.json" ]]; then return 0; fi
+  jq -Rsrc "fromjson? | objects | ${filter} | values" "${RUN_DIR}/restore-plan.json"
+}
+
+# Succeeds if the restored etcd data is known to name the current primaries, with no failover since. The restore plan
+# records that answer. Earlier releases had no restore plan, and recorded it in the marker file `current`.
+is_restored_data_current() {
+  local rule
+  if has_recorded_step doubted; then return 1; fi # phase 4 has overruled the restore plan
+  rule=$(get_restore_plan_field .promotion.rule) || abort
+  [[ "${rule}" == 'keep-primaries' ]] || { [[ -z "${rule}" ]] && has_recovery_file current; }
+}
+
 # ==== 2. Addresses ====================================================================================================
 
 # == new-addresses.sh
@@ -1699,6 +1791,142 @@ announce_held_node() {
 
 # #### Rarer paths #####################################################################################################
 
+# ==== 3. Cluster ======================================================================================================
+
+# == etcd-server.sh
+
+# Starts a standalone etcd on a data directory, and makes it etcdctl's endpoint. The size limits are those of the
+# Control Plane's embedded etcd. The peer port listens only on loopback, so no member of the old cluster can connect.
+# Returns 1 if etcd exits; get_etcd_fatal_error then says why.
+start_temporary_etcd() {
+  local log_file="$1" directory="$2" listen_url="$3" client_url="$4"
+  local certificates="${ETCDCTL_CACERT%/*}" megabytes
+  local -a arguments=(
+    --data-dir "${directory}" --name "${HOST}" "${@:5}"
+    --listen-client-urls "${listen_url}" --advertise-client-urls "${client_url}"
+    --listen-peer-urls 'https://127.0.0.1:32380'
+    --trusted-ca-file "${certificates}/ca.crt"
+    --cert-file "${certificates}/etcd-server.crt" --key-file "${certificates}/etcd-server.key"
+    --peer-client-cert-auth --peer-trusted-ca-file "${certificates}/ca.crt"
+    --peer-cert-file "${certificates}/etcd-server.crt" --peer-key-file "${certificates}/etcd-server.key"
+    --quota-backend-bytes 8589934592 --max-txn-ops 2048 --max-request-bytes 10485760
+    --heartbeat-interval 20 --election-timeout 200
+  )
+  megabytes=$(du -sm -- "${directory}" | cut -f 1) || abort # a larger database needs a longer wait
+  log_change "etcd ${arguments[*]}"
+  etcd "${arguments[@]}" >"${log_file}" 2>&1 &
+  ETCD_PID="$!"
+  EXIT_HOOKS=(stop_temporary_etcd "${EXIT_HOOKS[@]}")
+  export ETCDCTL_ENDPOINTS="${client_url}"
+  wait_for "$((DEADLINE_ETCD + megabytes / 10))" "etcd, which logs to ${log_file}" \
+    'check that log for the cause' 'ready|exited|denied' probe_temporary_etcd
+  if [[ "${LAST_STATE}" == 'denied' ]]; then
+    die 78 "the data in ${directory} does not accept the password in generated.config.json" \
+      "use a backup archive of ${HOST}, which has both the data and its password: bash recover.sh --from FILE"
+  fi
+  [[ "${LAST_STATE}" == 'ready' ]]
+}
+
+# Prints the state of the temporary etcd: starting, ready, exited, or denied (it rejects the password).
+probe_temporary_etcd() {
+  local error
+  if [[ ! -d "/proc/${ETCD_PID}" ]]; then
+    echo exited
+  elif ! is_listening "${ETCDCTL_ENDPOINTS}"; then
+    echo starting
+  elif error=$(etcdctl_within "$((DEADLINE_ETCD / 3 + 1))" get plan-recovery 2>&1); then
+    echo ready
+  elif is_login_denied "${error}"; then
+    echo denied
+  else
+    debug "${error}"
+    return 1
+  fi
+}
+
+# Succeeds if an error from etcdctl means a wrong user or password. The text has to be matched, because etcdctl has no
+# separate exit status for that.
+is_login_denied() {
+  local error="$1"
+  [[ "${error}" == *'authentication failed'* ]]
+}
+
+# Stops the temporary etcd with SIGKILL, because SIGTERM takes 7 s while watchers are connected. Killing etcd is safe,
+# because it is built to survive crashes.
+stop_temporary_etcd() {
+  if [[ -z "${ETCD_PID:-}" ]]; then return 0; fi
+  kill -KILL "${ETCD_PID}" || true
+  wait "${ETCD_PID}" || true
+  ETCD_PID=''
+} 2>/dev/null
+
+# ==== 4. Service ======================================================================================================
+
+# == swarm/docker.sh
+
+# Prints the IDs of the running containers of this host's Control Plane.
+get_control_plane_containers() { docker_retry ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
+
+# == swarm/service.sh
+
+# Prints running or stopped for this host's Control Plane.
+get_service_state() {
+  local containers
+  containers=$(get_control_plane_containers) || return
+  if [[ -n "${containers}" ]]; then echo running; else echo stopped; fi
+}
+
+# Stops this host's Control Plane and keeps it stopped, even across a reboot, until start_service.
+stop_service() {
+  # Change: docker service scale ${SERVICE}=0
+  run docker_retry service scale --detach "${SERVICE}=0"
+  wait_for "${DEADLINE_STOP}" "the tasks of ${SERVICE} to stop" 'run systemctl restart docker here' stopped cancel_pending_swarm_tasks
+  kill_control_plane_containers
+}
+
+# Scales the Control Plane's service to 0 again if it still has a scheduled task. Prints `scheduled` then, and otherwise
+# `stopped`. Swarm can miss a scale-down while it is replacing a task, and would start the new task 5 s later.
+cancel_pending_swarm_tasks() {
+  local tasks
+  tasks=$(docker_once service ps -q -f desired-state=running -f desired-state=ready "${SERVICE}") || return
+  if [[ -z "${tasks}" ]]; then
+    echo stopped
+  else
+    run docker_once service scale --detach "${SERVICE}=0" || return
+    echo scheduled
+  fi
+}
+
+# Kills the Control Plane's containers, because it ignores SIGTERM without quorum. That is safe: etcd survives crashes.
+kill_control_plane_containers() {
+  local containers id
+  containers=$(get_control_plane_containers)
+  # Change: docker kill <container> (of ${SERVICE})
+  for id in ${containers}; do run docker_once kill "${id}" || true; done # the container may have just exited
+  wait_for "${DEADLINE_STOP}" "the container of ${SERVICE} to stop" 'run systemctl restart docker here' \
+    stopped get_service_state
+}
+
+# ==== 5. State ========================================================================================================
+
+# == set-aside.sh
+
+# Sets the owner of a restored directory. If the inventory names no owner, copies the owner, mode and SELinux label from
+# the original etcd directory.
+set_restored_data_owner() {
+  local directory="$1"
+  local original
+  original=$(get_original_data_dir)
+  # Change: {chown,chmod,chcon} ... ${directory} (gives the restored data its owner and permissions)
+  if [[ "${OWNER}" != 'reference' ]]; then
+    run chown -R "${OWNER}" -- "${directory}"
+  elif [[ -e "${original}" ]]; then
+    run chown -R --reference="${original}" -- "${directory}"
+    run chmod --reference="${original}" -- "${directory}"
+    if [[ -e /sys/fs/selinux/enforce ]]; then run chcon -R --reference="${original}" -- "${directory}"; fi
+  fi
+}
+
 # ==== 8. Swarm ========================================================================================================
 
 # == gossip.sh
@@ -1724,6 +1952,144 @@ is_gossip_muted() {
   if [[ "${HAS_MUTED_GOSSIP:-}" == 'yes' ]]; then return 0; fi
   rules=$(get_output_allowing_failure 'dump terminated|not supported|does not take any arguments' ip rule list pref 1) || abort
   [[ "${rules}" == *7946*blackhole* ]]
+}
+
+# ==== 10. Databases ===================================================================================================
+
+# == records.sh
+
+get_nodes_with_replicas() { read_etcd_database_state | jq_list_replicated_nodes -c; }
+
+# == list-replicated-nodes.jq
+
+# Reads the etcd keys that read_etcd_database_state prints. Prints an object for each database node that has replicas,
+# or whose promotion is blocked by a hold. Its fields include:
+#   leader        the name in Patroni's leader key, or null
+#   timeline      the highest timeline that Patroni knows of
+#   position      the last WAL position that a primary published
+#   synchronous   with synchronous_mode, the instances that are sure to have every acknowledged commit. If a
+#                 commit needs only some of the standbys (quorum mode), only the primary is sure to have it
+#   instances     the node's instances. `is_registered` means that an instance has a Patroni member key, and so could
+#                 become the leader. `quarantine` is the record of its quarantine, or null
+jq_list_replicated_nodes() {
+  jq '
+    . as {$instances, $holds, $quarantine, patroni: $keys}
+    | [$keys | to_entries[] | (.key / "/") as [$scope, $kind, $id] | select($kind == "members")
+      | {$scope, $id, timeline: .value.timeline?}] as $members
+    | [($instances, $members | group_by(.scope)[] | select(length > 1)[0].scope),
+      ($keys | to_entries[] | select(.value == "plan-recovery-hold").key | rtrimstr("/leader"))] | unique[] as $scope
+    | ($members | map(select(.scope == $scope))) as $registered
+    | $keys["\($scope)/config"] as $config | ($config.synchronous_mode | tostring | ascii_downcase) as $mode
+    | {$scope, database: ($scope / ":")[0], leader: $keys["\($scope)/leader"],
+      timeline: ([1, $registered[].timeline, ($keys["\($scope)/history"] | .[]?[0] + 1)] | max),
+      position: ($keys["\($scope)/status"].optime? // null),
+      is_paused: ($config.pause == true), fenced: ($holds[$scope].fenced // []), was_paused: $holds[$scope].was_paused,
+      is_strictly_synchronous: ($config | .synchronous_mode and .synchronous_mode_strict),
+      synchronous: ($keys["\($scope)/sync"] | if $mode | IN("null", "false", "off") then null
+        elif $mode == "quorum" and .quorum != 0 then [.leader] else [.leader] + (.sync_standby // "") / "," end),
+      instances: [$instances[] | select(.scope == $scope) | .is_registered = IN(.id; $registered[].id)
+        | .id as $id | .quarantine = [$quarantine[]? | select(.id == $id)][0]]}' "$@"
+}
+
+# ==== 12. Promotion ===================================================================================================
+
+# == doubt.sh
+
+# Holds every node with replicas, through a temporary etcd that Patroni cannot reach. The Control Plane is stopped
+# first, because an earlier run of phase 4 may have started it.
+hold_all_nodes_after_all() {
+  local nodes node
+  record_step_once started # phases 1 to 3 must not run again, because they would trust the primaries again
+  record_step_once doubted
+  stop_service
+  # Change: etcd --data-dir etcd ... (temporary, with clients on loopback)
+  start_temporary_etcd "${RUN_DIR}/etcd.log" etcd "${LOOPBACK_ETCD}" "${LOOPBACK_ETCD}" \
+    || die 78 'etcd exited on the restored data' "check ${DATA_DIR}/${RUN_DIR}/etcd.log, then run this script again"
+  nodes=$(get_nodes_with_replicas)
+  while read -r node; do
+    if [[ -n "${node}" ]]; then block_node_promotion "${node}" '' </dev/null; fi
+  done <<<"${nodes}"
+  stop_temporary_etcd
+  set_restored_data_owner etcd
+  export ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}"
+  record_step held-all
+}
+
+# == promotion-hold.sh
+
+# Holds a node: blocks every promotion in it, by setting its Patroni leader key to a member that does not exist. Also
+# records which hosts are fenced, so that an up-to-date replica can later be promoted without waiting for those hosts.
+# If Patroni is paused, no host is recorded as fenced. A paused Patroni does not demote its primary, so only the
+# operator can confirm that the primary is gone. A node that is held already never gains a fenced host, because the
+# reason for its earlier hold still applies.
+block_node_promotion() {
+  local node="$1" fenced_hosts="$2"
+  local scope record
+  scope=$(jq -r .scope <<<"${node}")
+  record=$(jq_record_hold -c --arg hosts "${fenced_hosts}" <<<"${node}")
+  write_promotion_hold_file "${scope}"
+  # Also delete Patroni's member keys, which were restored with etcd and may be stale. A running Patroni writes its key
+  # again, so from then on the member keys show which instances are really running.
+  # Change: etcdctl txn (holds a node: writes plan-recovery/holds/<node> and /patroni/<node>/leader, and deletes failover and members/ there)
+  run etcdctl_timed txn <<END
+
+put plan-recovery/holds/${scope} ${record}
+put /patroni/${scope}/leader plan-recovery-hold
+del /patroni/${scope}/failover
+del --prefix /patroni/${scope}/members/
+
+
+END
+  # Rarely: the node's primary was trusted earlier, and a replica was quarantined as a precaution
+  lift_precautionary_quarantines "${node}"
+  info "Holding ${scope}: it has no primary until its instances have been compared. Its running instances still serve reads"
+}
+
+# Records in a local file that a node is held, so that triage.sh and watch.sh can report the hold even without etcd.
+write_promotion_hold_file() {
+  local scope="$1"
+  run mkdir -p -- plan-recovery/holds
+  run touch -- "plan-recovery/holds/${scope}"
+}
+
+# == quarantine.sh
+# Protects the data of an instance that was absent during a promotion.
+#
+# Problem: when the instance returns, Patroni rewinds it to follow the new primary, which discards any commits that only
+# this instance has.
+# Rule: the instance is "quarantined" by revoking its etcd role. A script on its host later checks its WAL, moves its
+# data aside if it may have such commits, and grants the role again.
+# Reason: Patroni does not start Postgres until it can read etcd, so the data stays untouched however the host comes
+# back.
+
+# Ends the quarantines that quarantine_lost_replicas has made in a node, which is now held. No instance of a held node
+# is rewound. A replica that took over elsewhere must be compared with the others, but its quarantine would set it aside.
+lift_precautionary_quarantines() {
+  local node="$1"
+  local instances instance
+  instances=$(jq -r '.instances[]
+    | select(.quarantine | . and .position == null and (.is_diverged | not)).id' <<<"${node}")
+  for instance in ${instances}; do end_quarantine "${instance}"; done
+}
+
+# Gives an instance its etcd role back, so that its Patroni can start.
+end_quarantine() {
+  local instance="$1"
+  # Change: etcdctl user grant-role instance-<instance> ...
+  run etcdctl_timed user grant-role "instance-${instance}" "instance-${instance}"
+  # Change: etcdctl del plan-recovery/quarantine/<instance>
+  run etcdctl_timed del "plan-recovery/quarantine/${instance}"
+}
+
+# == record-hold.jq
+
+# Reads a database node, and builds the record of its hold. $hosts lists the hosts that may count as fenced.
+jq_record_hold() {
+  jq '
+    ($hosts / ",") as $hosts
+    | if .is_paused or .was_paused then {fenced: [], was_paused: true}
+      elif .leader == "plan-recovery-hold" then {fenced: (.fenced - (.fenced - $hosts))}
+      else {fenced: $hosts} end' "$@"
 }
 
 # #### Helpers #########################################################################################################
@@ -1753,7 +2119,7 @@ run_child_script() {
   return "${status}"
 }
 
-# Succeeds if a script exists, and has its last line. Without that line, bash would do nothing, and exit with 0.
+# Succeeds if a script exists, and has its last line. An empty script cannot notice that itself, and exits with 0.
 is_complete_script() { [[ -f "$1" ]] && has_match -xF 'main "$@"' -- "$1"; }
 
 # Runs another script of this bundle, and exits if it fails. Passes on common options such as --verbose.
@@ -1880,7 +2246,7 @@ print_dry_run_detail() {
 #
 # Problem: the wording of messages changes between releases, and a power cut can lose the end of a log.
 # Rule: an event is a line of JSON in the log, with fixed names. It is on disk before the script goes on, and syslog
-# gets a copy. A failure to record an event never stops a script, because a rollback has to work on a full disk.
+# gets its safe fields. A failure to record an event never stops a script, because a rollback must work on a full disk.
 
 # Records an event of the given kind. Each further argument is NAME=VALUE. The JSON is built by hand, because starting
 # jq would take longer than writing the event to disk.
@@ -1900,7 +2266,7 @@ record_event() {
 # only queued in memory (EVENT_QUEUE). So nothing is recorded by a dry run, or by a run that fails those checks.
 record_events() {
   local events="$1"
-  local event
+  local event fields safe='event|recovery|user|login|title|status|changes|checksum|rule|steps|subject|effect|hosts?|database|nodes?|instance|without|tables'
   if [[ -n "${EVENT_QUEUE:-}" ]]; then
     printf '%s\n' "${events}" >>"${EVENT_QUEUE}" || true
     return 0
@@ -1908,13 +2274,14 @@ record_events() {
   # Put a colon after the script's name. That tells events apart from ordinary log messages that contain JSON.
   while IFS= read -r event; do LOG_NAME="${LOG_NAME}:" log "${event}"; done <<<"${events}" || true
   flush_to_disk "${LOG_FILE}" || true
-  # Errors are not sent to syslog, because they may quote database rows, and syslog has more readers than our log.
-  if [[ "${events}" == '{"event":"error"'* ]]; then return 0; fi
-  with_timeout 2 logger --tag plan-recovery --size 8192 <<<"${LOG_NAME} ${events//$'\n'/$'\n'${LOG_NAME} }" || true
+  # Syslog has more readers than our log, so it gets only the fields that hold names, codes, numbers or a step's title.
+  # Other text may quote a row or a secret. grep prints one field per line, and cannot match a value's escaped quotes.
+  fields=$(grep -oE '[{,]"('"${safe}"')":"([^"\]|\\.)*"' <<<"${events}") || return 0
+  fields="${fields//$'\n',/,}"
+  with_timeout 2 logger --tag plan-recovery --size 8192 <<<"${LOG_NAME} ${fields//$'\n'/\}$'\n'${LOG_NAME} }}" || true
 } 2>/dev/null
 
-# Logs and counts a command that changes something. The count is reported when the script ends. Each change appends one
-# byte to a file, because a counter variable would miss the changes made in subshells.
+# Logs and counts a command that changes something. It counts in a file, because a variable would miss subshells.
 log_change() {
   local command="$1"
   debug "run: ${command}"
@@ -2202,6 +2569,56 @@ is_ip_address() {
 is_same_ip_version() {
   local first="$1" second="$2"
   if [[ "${first}" == *:* ]]; then [[ "${second}" == *:* ]]; else [[ "${second}" != *:* ]]; fi
+}
+
+# Opens a TCP connection to a URL or HOST:PORT, and prints `open`, `refused` or `silent` (no answer). The timeout does
+# not include the name lookup.
+probe_port() {
+  local endpoint="${1#*://}" seconds="${2:-3}"
+  local ip_addresses ip_address state best='silent'
+  endpoint="${endpoint//[][]/}" # bash connects to ::1, not to [::1]
+  ip_addresses=$(look_up_host "${endpoint%:*}") || return
+  for ip_address in ${ip_addresses}; do
+    state=$(probe_ip_address "${ip_address}" "${endpoint##*:}" "${seconds}") || return
+    if [[ "${state}" != 'silent' ]]; then best="${state}"; fi
+    if [[ "${state}" == 'open' ]]; then break; fi
+  done
+  echo "${best}"
+}
+
+# Connects to a port, and prints `open`, `refused` or `silent` (no answer). If a fault on this machine prevents the
+# attempt, fails instead of printing `silent`. Otherwise a server that has quorum could appear to be down.
+probe_ip_address() {
+  local ip_address="$1" port="$2" seconds="$3"
+  local error status=0
+  # shellcheck disable=SC2016  # expanded by the inner bash
+  error=$(with_timeout "${seconds}" bash -c '</dev/tcp/"$0"/"$1"' "${ip_address}" "${port}" 2>&1) || status=$?
+  if ((status == 0)); then
+    echo open
+  elif ((status == 1)) && [[ "${error}" == *'Connection refused'* ]]; then
+    echo refused
+  elif ((status == 124)) || { ((status == 1)) && is_unreachable_error "${ip_address}" "${error##*: }"; }; then
+    echo silent
+  else
+    printf '%s\n' "${error}" >&2
+    return "${status}"
+  fi
+}
+
+# Succeeds if a connection error means that the address is unreachable. "Cannot assign requested address" counts only
+# for IPv6, where it usually means that IPv6 is disabled here. For IPv4, it means that this machine has no free ports.
+is_unreachable_error() {
+  local address="$1" error="${2,,}"
+  local network='unreachable|no route|is down|timed out|reset|protocol|not supported|invalid argument'
+  local firewall='permission denied|not permitted'
+  [[ "${error}" =~ ${network}|${firewall} ]] || [[ "${error}" == 'cannot assign '* && ! "${address}" =~ ^[0-9.]+$ ]]
+}
+
+# Succeeds if an endpoint accepts a connection. A failure never proves that a host is off.
+is_listening() {
+  local port
+  port=$(probe_port "$@") || abort
+  [[ "${port}" == 'open' ]]
 }
 
 # Calls curl without a proxy or configuration file. The last argument is the URL. A host name is looked up first, so that
@@ -2679,6 +3096,21 @@ require_commands() {
   done
 }
 
+# Exits unless etcd's tools are installed in version 3.6. The Control Plane cannot read data that etcd 3.7 has opened.
+require_etcd_tools() {
+  local name version
+  local fix='install etcd 3.6 from https://github.com/etcd-io/etcd/releases in /usr/local/bin'
+  for name in "$@"; do
+    if ! type -P "${name}" >/dev/null; then die 69 "${name} is not installed" "${fix}"; fi
+    version=$(print_version "${name}" 2>&1) \
+      || die 69 "could not read the version of ${name} (status $?): ${version}" \
+        "correct the cause and run this script again, or else ${fix}"
+    if [[ "${version,,}" != "${name} version: 3.6."* ]]; then
+      die 69 "${name} 3.6 is required, found: ${version%%$'\n'*}" "${fix}"
+    fi
+  done
+}
+
 # Exits if a standard program, such as flock or gzip, is BusyBox's version, which lacks options that the scripts use.
 # This check runs first, because BusyBox's errors would otherwise look like a lock conflict or a damaged file.
 require_no_busybox() {
@@ -2763,8 +3195,7 @@ print_title() {
   fi
 }
 
-# Prints the heading under which AUDIT.md, the review document, describes this script. The heading is printed only under
-# recover.sh, and only if the previous script had a different heading.
+# Under recover.sh, prints the heading of this script's part of AUDIT.md, unless the previous script was in that part.
 print_review_section_title() {
   local last
   if ! is_run_by_recover_sh; then return 0; fi

@@ -1,4 +1,6 @@
 #!/usr/bin/env bash
+awk '/\r$/ { exit } /^main "\$@"$/ { whole = 1 } END { exit !whole }' "$0" || # stops a cut-off, CRLF or piped copy
+  { echo 'Copy this file again unchanged, and run: bash FILE'; exit 64; } #
 # host-1/8-verify.sh: restart the servers, and verify every host, member and database
 #
 # Cluster acme. Run as root on host-1 (192.168.104.1), if that is the recovery host.
@@ -75,6 +77,7 @@
 #       POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)  [rarely, if phase 1 has created a new Swarm]  @create_swarm_object:6
 #       docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>  [rarely, if phase 1 has created a new Swarm]  @update_service_node_constraints:11
 #   verify_databases:
+#       etcdctl put plan-recovery/warnings/<database>/<checksum>  [rarely, if rows may be missing]  @put_warnings_in_etcd:10
 #       docker service rm plan-recovery-query-<database>  [rarely, if this host has neither an instance of the database nor its image]  @run_in_temporary_service:13
 #       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if this host has neither an instance of the database nor its image]  @run_in_temporary_service:15
 #       etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]  @run_verification_actions:11
@@ -83,11 +86,9 @@
 #       psql SELECT pg_terminate_backend(...)  (a Spock worker whose connection is dead; Spock starts a new one)  [rarely, if a subscription has not noticed that its provider was lost]  @restart_spock_apply_worker:9
 #       etcdctl put plan-recovery/timelines/<node>/<timeline>  [rarely, if Patroni has failed over by itself]  @record_checked_timeline:6
 #       etcdctl put plan-recovery/approvals/<database>  [rarely, if --accept is given, or an accepted finding is gone]  [rarely, if an approved choice has been applied]  @record_approval_ids_as_applied:10
-#       etcdctl put plan-recovery/accepted/<database>  [rarely, if --accept is given, or an accepted finding is gone]  @save_accepted_findings:9
+#       etcdctl put plan-recovery/accepted/<database>  [rarely, if --accept is given, or an accepted finding is gone]  @save_accepted_findings:12
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
-# A copy with Windows line endings, or one piped into bash, exits here.
-awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again unchanged, and run: bash FILE'; exit 64; } #
 if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with sh
   POSIXLY_CORRECT=1 # keeps a function from overriding exec
   exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" PLAN_SCRATCH="${PLAN_SCRATCH:-}" \
@@ -116,6 +117,7 @@ declare RECOVERY_API='http://192.168.104.1:3000'
 declare RECOVERY_ETCD='https://192.168.104.1:2379'
 declare REJOIN_ADVICE='restore the credentials of host-1 from a backup archive'
 readonly CLUSTER='acme'
+readonly RUN_DIGEST='06c4b23ddce6'
 readonly PLAN_FAMILY='4e87e8d7'
 readonly STACK='control-plane'
 readonly DEADLINE_SWARM='120'
@@ -192,6 +194,7 @@ readonly -a CHANGES=(
   'preflight|||  docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if this host has neither an instance of the database nor its image]'
   'finish_recovery|||  POST http://localhost/{networks,services}/create  (on Docker'\''s socket, for each one that a database lacks)  [rarely, if phase 1 has created a new Swarm]'
   'finish_recovery|||  docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>  [rarely, if phase 1 has created a new Swarm]'
+  'verify_databases|||  etcdctl put plan-recovery/warnings/<database>/<checksum>  [rarely, if rows may be missing]'
   'verify_databases|||  docker service rm plan-recovery-query-<database>  [rarely, if this host has neither an instance of the database nor its image]'
   'verify_databases|||  docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if this host has neither an instance of the database nor its image]'
   'verify_databases|||  etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]'
@@ -297,7 +300,7 @@ format_verification_result() {
 # Succeeds if an earlier run has verified the cluster, and no restart or file update is left to do.
 is_verified_without_pending_steps() {
   if ((${#RESTARTS[@]} > 0)) || must_write_corrected_stack; then return 1; fi
-  if ! has_recorded_step "${JOB}" || is_inventory_update_unsaved; then return 1; fi
+  if ! has_recorded_step "${JOB}" || is_inventory_update_unsaved || has_unpublished_warnings; then return 1; fi
   [[ -z "${INCIDENT}" ]] || is_cluster_verified "${INCIDENT}" # earlier releases saved no status in etcd
 }
 
@@ -585,20 +588,20 @@ update_and_unblock_service() {
 wait_for_service() {
   local service="$1" limit="$2" subject="$3"
   if ! poll_until "${@:2}"; then
-    require_no_service_error "${service}"
+    require_no_service_error "${service}" "${limit}"
     die_suggesting_longer_wait "${limit}" "${subject}" "check the log of ${service} for the cause"
   fi
 }
 
 # == swarm/service.sh
 
-# Exits with Swarm's error if a service has failed to start. Passes if a task is running, or if Docker cannot list the
-# tasks. Reads the two newest tasks, because a task that is waiting to restart does not show the previous task's error.
+# Exits with Swarm's error if a service has failed to start during a wait of `limit` seconds that has just ended. Passes
+# if a task is running, or if Docker cannot list the tasks.
 require_no_service_error() {
-  local service="$1"
+  local service="$1" limit="$2"
   local error
   error=$(docker_once service ps --no-trunc --format '{{.CurrentState}} {{.Error}}' "${service}" 2>/dev/null \
-    | awk '$1 == "Running" || NR > 2 { exit } /"/ { print; exit }') || true
+    | find_recent_task_error "$((limit * ${WAIT_FACTOR:-1}))") || true
   if [[ "${error}" == Pending* ]]; then
     # Swarm stops trying to schedule a task if its service is updated while the task's node is down.
     die 75 "${service} does not start: ${error}" \
@@ -607,6 +610,21 @@ require_no_service_error() {
     die 75 "${service} does not start: ${error}" \
       "correct the cause (docker service logs ${service} may say more), then run this script again"
   fi
+}
+
+# Reads a service's tasks, newest first, as lines such as `Failed 3 weeks ago "ERROR"`. Prints a task that has failed in
+# the last `seconds`, or that Swarm still cannot schedule. Swarm keeps old tasks, whose errors say nothing about this
+# start. Two tasks are read, because a task that is waiting to restart does not show the previous task's error.
+find_recent_task_error() {
+  local seconds="$1"
+  awk -v limit="${seconds}" '
+    $1 == "Running" || NR > 2 { exit }
+    { age = limit + 1 } # Docker rounds the age down, so the highest possible age is taken
+    $2 == "Less" { age = 1 }
+    $2 == "About" && $4 == "minute" { age = 120 }
+    $3 ~ /^second/ { age = $2 + 1 }
+    $3 ~ /^minute/ { age = ($2 + 1) * 60 }
+    /"/ && (age <= limit || $1 == "Pending") { print; exit }'
 }
 
 # Removes the in-progress label from every Swarm node, because a lost host may still have it from an earlier recovery.
@@ -651,7 +669,7 @@ resume_unfinished_promotions() {
 
 run_promote_script() {
   run_bundle_script databases/promote.sh --host "${HOST}" --recovery-host "${RECOVERY_HOST}" "$@" \
-    ${OPTIONS[--also]:+--also "${OPTIONS[--also]}"} </dev/null >&3
+    ${OPTIONS[--also]:+--also "${OPTIONS[--also]}"} ${OPTIONS['--hold-promotions']:+--hold-promotions} </dev/null >&3
 }
 
 # ==== 16. Verification ================================================================================================
@@ -663,6 +681,7 @@ run_promote_script() {
 # is broken or could not be verified.
 verify_databases() {
   local chosen="${1:-}"
+  publish_local_warnings
   REPORTS=$(assess_databases "${chosen}")
   run_verification_actions "${REPORTS}"
   if has_requested_action restart "${REPORTS}"; then
@@ -771,7 +790,7 @@ run_verification_actions() {
   while read -r database action argument; do
     case "${action}" in
       note) save_missing_rows_warning "${database}" "${argument}" ;;
-      forget) # another host's warning about missing rows is now in a local file, so delete it from etcd
+      forget) # another host's warning about missing rows is now saved with its time, so delete the original
         # Rarely: rows may be missing
         # Change: etcdctl del plan-recovery/repairs/<instance>
         run etcdctl_timed del "plan-recovery/repairs/${argument}"
@@ -798,6 +817,65 @@ record_compared_failovers() {
   for key in ${keys}; do record_checked_timeline "${key}"; done
 }
 
+# ==== 11. Rows ========================================================================================================
+# Finds out from replication positions and Spock's logs whether a node has missed any commits, and compares the nodes'
+# schemas. Only the repair script reads or writes an application's rows. It changes no row without the operator's
+# approval, except on a new copy of a node that is still closed to clients.
+#
+# State in $RUN_DIR: id
+# State in plan-recovery/, on disk or in etcd: approvals, began, repairs, timelines, verdicts, warnings
+
+# == warnings.sh
+# Keeps the warnings that a database may be missing rows or objects.
+#
+# Problem: such a warning describes a past event, which no later check can find again. It has to outlive the recovery
+# and the host that has saved it, because the next recovery may be led by another host, or restore an older backup.
+# Rule: each warning is a key below plan-recovery/warnings/DATABASE/ in etcd, with the value {text, accepted_in}. It is
+# open until --accept sets `accepted_in` to the recovery's ID. The host that saves a warning also keeps it as a line of
+# its file plan-recovery/repairs/DATABASE, and copies that line to etcd again if etcd lacks it.
+
+# Saves a warning that a database may be missing rows or objects. A new warning makes the next verification compare all
+# tables. Each warning gets a timestamp, so that a repeat of an earlier warning also counts as new.
+save_missing_rows_warning() {
+  local database="$1" note="$2"
+  local time
+  printf -v time ' (noted %(%F %T)T)' -1
+  run mkdir -p -- plan-recovery/repairs
+  run tee -a -- "plan-recovery/repairs/${database}" <<<"${note//$'\n'/${time}$'\n'}${time}"
+  publish_database_warnings "${database}"
+}
+
+# Copies all of this host's warnings to etcd, unless they are there already.
+publish_local_warnings() {
+  local file
+  for file in plan-recovery/repairs/*; do
+    if [[ -f "${file}" ]]; then publish_database_warnings "${file##*/}"; fi
+  done
+}
+
+publish_database_warnings() {
+  local database="$1"
+  local unpublished
+  unpublished=$(list_unpublished_warnings "${database}")
+  put_warnings_in_etcd "${database}" "${unpublished}" ''
+}
+
+# Writes warnings, one per line, to etcd. `accepted_in` is the ID of the recovery in which the operator has accepted
+# them, or empty for open warnings. A key is named after the warning's checksum, so writing it twice adds nothing.
+put_warnings_in_etcd() {
+  local database="$1" warnings="$2" accepted_in="$3"
+  local text hash record
+  while IFS= read -r text && [[ -n "${text}" ]]; do
+    hash=$(sha256sum <<<"${text}")
+    record=$(jq -Rc --arg accepted_in "${accepted_in}" '{text: ., $accepted_in}' <<<"${text}")
+    # Rarely: rows may be missing
+    # Change: etcdctl put plan-recovery/warnings/<database>/<checksum>
+    run etcdctl_timed put "plan-recovery/warnings/${database}/${hash:0:16}" <<<"${record}"
+  done <<<"${warnings}"
+}
+
+# ==== 16. Verification ================================================================================================
+
 # == observation.sh
 # Gathers the facts about a database, without judging them. The API provides the list of instances that should exist,
 # but the evidence of their health comes from querying Postgres.
@@ -807,14 +885,12 @@ record_compared_failovers() {
 # and command-line options that apply to all databases.
 gather_database_facts() {
   local database="$1" context="$2"
-  local description selection name saved_metadata facts round answers='' bulk notes='' silent
+  local description selection name saved_metadata facts round answers='' bulk notes silent
   if ! description=$(get_database "${database}"); then
     echo "{\"id\": \"${database}\", \"blocker\": \"unreadable\"}"
     return
   fi
-  if [[ -e "plan-recovery/repairs/${database}" ]]; then
-    notes=$(sort -u -- "plan-recovery/repairs/${database}") || return
-  fi
+  notes=$(get_local_warnings "${database}") || return
   selection=$(jq_select_facts -nrc --arg notes "${notes}" <<<"${description} ${context}") || return
   { read -r name && read -r saved_metadata && read -r facts; } <<<"${selection}"
   # --skip-verification applies only to the final verification, not to the check before a new node is opened to clients.
@@ -842,7 +918,7 @@ gather_database_facts() {
 # `known` has the facts and results so far, from which jq_list_questions chooses the queries.
 run_verification_query_round() {
   local database="$1" database_name="$2" round="$3" known="$4"
-  local listing instances subject argument age sql
+  local listing instances subject argument age sql rejections
   local -a questions=()
   listing=$(jq_list_questions -nr --arg round "${round}" <<<"${known}") || return
   while read -r instances subject argument; do
@@ -876,7 +952,9 @@ run_verification_query_round() {
     esac
     questions+=("${instances}" "${subject}" "${sql}")
   done <<<"${listing}"
-  ask_instances 60 "${database}" "${database_name}" "${questions[@]}"
+  ask_instances 60 "${database}" "${database_name}" "${questions[@]}" || return
+  rejections=$(list_rejections "${database}") || return
+  if [[ -n "${rejections}" ]]; then jq -Rc '{(split(" ")[0]): {rejection: .}}' <<<"${rejections}"; fi
 }
 
 # Prints the possible reasons why these instances have not answered: an operator has stopped them, their data directory
@@ -920,9 +998,11 @@ query_with_reconnect() {
 # Runs several queries on several instances. The arguments are a time limit, a database id, the database's name in
 # Postgres, and then three for each query: the INSTANCES to run it on, a LABEL for its result, and the SQL. Prints
 # {INSTANCE: {LABEL: RESULT}}, leaving out the queries that have failed. Connecting takes longer than a query, so each
-# instance gets a single session, and the sessions run in parallel.
+# instance gets a single session, and the sessions run in parallel. Afterwards, list_rejections says why a query failed.
 ask_instances() {
+  local database="$2"
   local index instances answers
+  : >"${SCRATCH}/rejections.${database}" || return
   instances=$(for ((index = 4; index <= $#; index += 3)); do echo "${!index}"; done | tr ' ' '\n' | sort -u) || return
   answers=$(query_each_in_parallel "${instances}" run_queries_in_one_session "$@" | paste -sd ,) || return
   echo "{${answers}}"
@@ -940,7 +1020,10 @@ run_queries_in_one_session() {
   done
   output=$(query_with_reconnect "${seconds}" "${database}" "${instance}" "${database_name}" "${queries[@]}" \
     2>"${error_file}") || echo "exit status $?" >>"${error_file}"
-  if [[ -s "${error_file}" ]]; then debug "could not query ${instance}: $(<"${error_file}")"; fi
+  if [[ -s "${error_file}" ]]; then
+    debug "could not query ${instance}: $(<"${error_file}")"
+    describe_rejection "${instance}" <"${error_file}" >>"${SCRATCH}/rejections.${database}" || return
+  fi
   awk -v instance="${instance}" '
     /^answer .* false$/ { answers = answers ",\"" $2 "\":" (result ~ /^([[{"0-9]|true$|false$)/ ? result : "null") }
     { result = $0 }
@@ -1090,37 +1173,13 @@ remove_own_psql_services() {
   for file in "${SCRATCH}"/own-client-service.*; do remove_psql_service "${file##*.}" || return; done
 }
 
-# ==== 11. Rows ========================================================================================================
-# Finds out from replication positions and Spock's logs whether a node has missed any commits, and compares the nodes'
-# schemas. Only the repair script reads or writes an application's rows. It changes no row without the operator's
-# approval, except on a new copy of a node that is still closed to clients.
-#
-# State in $RUN_DIR: id
-# State in plan-recovery/, on disk or in etcd: approvals, began, repairs, timelines, verdicts
-
-# == losses.sh
-# Keeps track of missed commits. A `loss` is a JSON object that says which commits of the node `origin` never arrived on
-# `node`. Its other fields are commit times on the origin's clock, in seconds. It has one of two forms:
-#   {node, origin, after, before}    the commits between `after` and `before`
-#   {node, origin, after, reached}   the commits between `after` and the highest `reached` of any loss from that origin
-
-# Saves a warning that a database may be missing rows or objects. A new warning makes the next verification compare all
-# tables. Verification keeps showing the warning until the operator deletes its file. Each warning gets a timestamp, so
-# that a repeat of an earlier warning also counts as new.
-save_missing_rows_warning() {
-  local database="$1" note="$2"
-  local time
-  printf -v time ' (noted %(%F %T)T)' -1
-  run mkdir -p -- plan-recovery/repairs
-  run tee -a -- "plan-recovery/repairs/${database}" <<<"${note//$'\n'/${time}$'\n'}${time}"
-}
-
 # ==== 16. Verification ================================================================================================
 
 # == acceptance.sh
 # Lets the operator accept REPAIR and AT RISK findings with --accept ID. recover.sh exits with 0 only once every such
 # finding is corrected or accepted. An ID covers only the findings that were shown with it. An acceptance expires when
-# the finding disappears or the recovery ends. If the finding returns, it is reported again.
+# the finding disappears, or when a new recovery begins. If the finding returns, it is reported again.
+# A saved warning about missing rows is different, because it describes a past event: accepting it closes it for good.
 
 # Saves in etcd which findings the operator has accepted, for each database where that list has changed.
 save_changed_acceptances() {
@@ -1354,18 +1413,34 @@ is_recovery_of_this_bundle() {
     || [[ "${recovery_id}" =~ ^"${CLUSTER}-${RECOVERY_HOST}"-[0-9a-f]+-[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
 }
 
+# Succeeds if the recovery with the given ID was begun with another bundle, whichever its recovery host is.
+is_recovery_of_other_bundle() {
+  local recovery_id="$1"
+  [[ -n "${recovery_id}" && "${recovery_id}" != *-"${RUN_DIGEST}"-* && "${recovery_id}" != *."${PLAN_FAMILY}"* ]]
+}
+
+# Prints how the operator can recognize the bundle that began a recovery. The argument is the recovery's name or ID.
+describe_bundle_of_recovery() {
+  local without_number="${1%-*}"
+  echo "the bundle whose recover.sh contains ${without_number##*-}"
+}
+
 # Prints the ID of the recovery that restored this cluster, which is stored in the etcd key plan-recovery.
 get_recovery_id_from_etcd() { etcdctl_timed get --print-value-only plan-recovery; }
 
 # Exits unless etcd answers, accepts this host's certificate and password, and was restored with this bundle. Sets
 # RECOVERY_ID and RUN_DIR from the ID that phase 4 has written to etcd.
 require_restored_cluster() {
-  local finish="finish phases 1 to 4 first: on ${RECOVERY_HOST}, run bash recover.sh"
+  local bundle finish="finish phases 1 to 4 first: on ${RECOVERY_HOST}, run bash recover.sh"
   export ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}"
   if ! is_listening "${RECOVERY_ETCD}"; then die 75 "etcd at ${RECOVERY_ETCD} does not answer" "${finish}"; fi
   if ! { RECOVERY_ID=$(get_recovery_id_from_etcd); } 2>"${SCRATCH}/error"; then
     require_no_login_or_tls_error "$(<"${SCRATCH}/error")"
     die 75 "etcd at ${RECOVERY_ETCD} does not answer" "run this script again in a minute, or ${finish}"
+  fi
+  if is_recovery_of_other_bundle "${RECOVERY_ID}"; then
+    bundle=$(describe_bundle_of_recovery "${RECOVERY_ID}")
+    finish="to continue its latest recovery, use ${bundle}. For a new recovery, ${finish}"
   fi
   if ! is_recovery_of_this_bundle "${RECOVERY_ID}"; then
     die 78 "the cluster at ${RECOVERY_ETCD} was not restored with this bundle" \
@@ -2338,8 +2413,7 @@ probe_overlay_networking() {
 # Two facts count even if the record lacks them: the original data has been set aside, and the start guard is open. A
 # power cut can come between a change and its line in the record, and the record may have been deleted by accident.
 
-# Prints the state of the recovery in a directory. The state is normally the furthest stage that the recovery has
-# reached (see get_recovery_stage). These special states take precedence:
+# Prints the state of the recovery in a directory. That is its stage (see get_recovery_stage), or one of these:
 #   quorum-intact   the recovery only replaces hosts of a cluster that has kept its quorum, so nothing was restored
 #   superseded      a later recovery has begun
 #   rolling-back    a rollback has begun
@@ -2361,8 +2435,7 @@ get_recovery_state() {
   fi
 }
 
-# Prints the furthest stage that the recovery in a directory has reached, even if it was later rolled back or
-# superseded.
+# Prints the furthest stage that the recovery in a directory has reached, even if it was rolled back or superseded.
 #   on the recovery host   none, begun, restored, started (the restored cluster may have accepted writes), finished
 #   on any other host      none, begun, cleared (the host has set its old etcd data aside), rejoined
 get_recovery_stage() {
@@ -2806,12 +2879,20 @@ read_etcd_state_under_key_root() {
   local requests response values value
   printf -v requests 'get --prefix %s\n' "${prefixes[@]/#\//${root}/}" /patroni/ \
     plan-recovery/{accepted,cleared,holds,losses,promotions,quarantine,removed}/ \
-    plan-recovery/{repairs,restore,retired,schemas,set-up,timelines,verdicts}/
+    plan-recovery/{repairs,restore,retired,schemas,set-up,timelines,verdicts,warnings}/
   response=$(printf '\n%s\n\n' "${requests}"$'get plan-recovery\nget plan-recovery/incident\n' | etcdctl_timed txn -w json) || return
   values=$(grep -o '"H4sI[^"]*' <<<"${response}") || has_exit_status 1 || return # gzip's signature in base64
   for value in ${values//\"/}; do
     echo "{\"${value}\":" && base64 -d <<<"${value}" | gzip -cd && echo '}' || exit
   done | jq_decode_records -nce --arg root "${root}" /dev/fd/4 - 4<<<"${response}"
+}
+
+# Prints the etcd keys below a prefix as {KEY: VALUE}. Values that are JSON are parsed.
+get_keys_below() {
+  local prefix="$1"
+  read_etcd get -w json --prefix "${prefix}" | jq -c --arg prefix "${prefix}" '.kvs // []
+    | map({key: (.key | @base64d | ltrimstr($prefix)), value: (.value // "" | @base64d | (fromjson? // .))})
+    | from_entries'
 }
 
 # Prints the value of an etcd key, or nothing if the key is missing. Fails if etcd does not answer.
@@ -2837,7 +2918,7 @@ jq_decode_records() {
       instances: [below("\($root)/instances/")[] | {id: .instance_id, host: .host_id, database: .database_id,
         scope: "\(.database_id):\(.node_name)", created_at}]}
       + ([("accepted baselines cleared holds losses promotions quarantine removed repairs restore retired schemas",
-          "set-up timelines verdicts" | . / " ")[]
+          "set-up timelines verdicts warnings" | . / " ")[]
         as $folder | {($folder): below("plan-recovery/\($folder)/")}] | add)
     # Keep a quarantine only if the `created_at` saved with it matches the instance'\''s. An instance that was
     # removed and added again has the same id, but must not inherit the old quarantine.
@@ -2875,6 +2956,44 @@ is_inventory_update_unsaved() {
   local corrected file='plan-recovery/inventory.json'
   corrected=$(get_inventory_with_new_addresses) || abort
   [[ -n "${corrected}" ]] && [[ ! -e "${file}" || "$(<"${file}")" != "${corrected}" ]]
+}
+
+# ==== 11. Rows ========================================================================================================
+
+# == warnings.sh
+
+# Prints all warnings about a database, including the accepted ones, sorted and one per line.
+get_missing_rows_warnings() {
+  local database="$1"
+  local own
+  own=$(get_local_warnings "${database}") || return
+  get_keys_below "plan-recovery/warnings/${database}/" | jq -r --arg own "${own}" '[.[].text] + $own / "\n" | unique[]'
+}
+
+# Prints the warnings about a database that this host has saved, one per line.
+get_local_warnings() {
+  local database="$1"
+  local file="plan-recovery/repairs/${database}"
+  if [[ -e "${file}" ]]; then grep . -- "${file}" || has_exit_status 1; fi
+}
+
+# Prints the warnings about a database that this host has saved, and that etcd lacks.
+list_unpublished_warnings() {
+  local database="$1"
+  local own
+  own=$(get_local_warnings "${database}") || return
+  get_keys_below "plan-recovery/warnings/${database}/" | jq -r --arg own "${own}" '$own / "\n" - [.[].text] | unique[]'
+}
+
+# Succeeds if this host has saved a warning about any database that etcd lacks.
+has_unpublished_warnings() {
+  local file unpublished
+  for file in plan-recovery/repairs/*; do
+    if [[ ! -f "${file}" ]]; then continue; fi
+    unpublished=$(list_unpublished_warnings "${file##*/}") || abort
+    if [[ -n "${unpublished}" ]]; then return 0; fi
+  done
+  return 1
 }
 
 # ==== 16. Verification ================================================================================================
@@ -2992,6 +3111,11 @@ jq_select_facts() {
     # list in etcd, $record.closed. A node stays on it until the update that opens the node has succeeded.
     def list_closed_nodes($record): [.spec.nodes[] | select(has_closing_rule or IN(.name; $record.closed[]?)).name];
 
+    # Reads a spec, and returns the nodes that cannot be closed. With the setting hba_file, Postgres reads the
+    # user'\''s own file instead of the one that gets the closing rule.
+    def list_nodes_with_own_hba_file: .postgresql_conf as $inherited
+      | .nodes[] | select($inherited + .postgresql_conf // {} | any(keys[]; ascii_downcase == "hba_file"));
+
     input as $database | $database as {$id, $spec} | input as {$etcd, $run}
     | [inputs | select(.id == $id)][0] as $earlier
     | (($etcd.removed[$id] | select(.created_at == $database.created_at)) // {hosts: {}}) as $removal
@@ -3015,7 +3139,10 @@ jq_select_facts() {
       removed_hosts: (($removal.hosts | keys) - [$spec | .nodes, .services | .[]?.host_ids[]] - ($etcd.retired | keys)),
       postponed_hosts: [$removal.hosts | to_entries[] | select(.value.is_postponed).key],
       is_being_rebuilt: ($removal.closed[0] != null),
-      notes: ($notes / "\n"), remote_notes: ($etcd.repairs | own), losses: [$etcd.losses | own[]],
+      notes: ($notes / "\n" + [$etcd.warnings | own[].text] | unique),
+      accepted_notes: [$etcd.warnings | own[] | select(.accepted_in != "").text],
+      earlier_notes: [$etcd.warnings | own[] | select(.accepted_in | IN("", $etcd.recovery) | not).text],
+      remote_notes: ($etcd.repairs | own), losses: [$etcd.losses | own[]],
       verdict: ($etcd.verdicts[$id] | {run, checked, notes, findings, remarks, is_unfinished, tables,
         choices: [.plan_id, .questions[]?.choices[]?.id | values], undecided: [.questions[]? | "\(.table) \(.rows)"]}),
       accepted_findings: [$etcd.accepted[$id] | select(.recovery == $etcd.recovery).findings[]],
@@ -3217,10 +3344,13 @@ SQL
 #   tables          {TABLE: [{set, columns, filter}]}. `parents` has {TABLE: true} for each partitioned table, and
 #                   `partitions` the same for each partition
 #   subscriptions   {PROVIDER: {name, slot, sets, is_enabled}}; `syncing` lists the tables that are still being copied
+#   extras          [{text, provider}]: what a user has added to Spock here, and no script restores. `provider` is set
+#                   for an option of a subscription
 #   copied_mb       the megabytes that running table copies have received, or null
 #   slots           its valid replication slots; `idle_slots` are those of Spock that no subscriber is using
 #   sequences       {SEQUENCE: {...}} with the next value and the column that the sequence feeds. The numbers are
-#                   strings, because jq would round 64-bit integers
+#                   strings, because jq would round 64-bit integers. `sets` lists the replication sets in which this
+#                   node publishes the sequence. `was_published` is true if any node has ever sent or received its value
 #   views           [{name, is_populated}] of the materialized views, in the order of their creation
 IFS= read -rd '' SQL_REPLICATION_METADATA <<'SQL' || true
     DO $$ DECLARE sequence regclass; state jsonb; states jsonb[] := '{}';
@@ -3253,12 +3383,17 @@ IFS= read -rd '' SQL_REPLICATION_METADATA <<'SQL' || true
         FROM pg_depend JOIN pg_attrdef d ON classid = 'pg_attrdef'::regclass AND d.oid = objid
         UNION ALL
         SELECT objid, refobjid, refobjsubid, '' FROM pg_depend WHERE classid = 'pg_class'::regclass AND deptype = 'i'),
+      published AS (
+        SELECT DISTINCT format('%I.%I', message->>'schema_name', message->>'sequence_name') AS name
+        FROM spock.queue WHERE message_type = 'S'),
       sequences AS (
         SELECT DISTINCT ON (s.oid) s.name, expression, jsonb_build_object(
           'definition', format('INCREMENT %s MINVALUE %s MAXVALUE %s START %s', seqincrement, seqmin, seqmax, seqstart),
           'increment', seqincrement::text, 'next', (last_value + seqincrement * is_called::int)::text,
           'is_called', is_called, 'table', t.name, 'column', quote_ident(attname),
-          'has_rows', pg_relation_size(t.oid) > 0 OR t.relkind = 'p') AS entry
+          'has_rows', pg_relation_size(t.oid) > 0 OR t.relkind = 'p', 'was_published', s.name IN (TABLE published),
+          'sets', ARRAY(SELECT set_name FROM spock.replication_set_seq JOIN spock.replication_set USING (set_id)
+            WHERE set_seqoid = s.oid ORDER BY 1)) AS entry
         FROM jsonb_to_recordset(current_setting('plan.sequences')::jsonb)
           AS (id oid, last_value numeric, is_called boolean)
         JOIN pg_sequence ON seqrelid = id
@@ -3269,7 +3404,22 @@ IFS= read -rd '' SQL_REPLICATION_METADATA <<'SQL' || true
               WHERE coalesce(nullif(typbasetype, 0), oid) = ANY ('{int2,int4,int8,numeric}'::regtype[]))) ON sequence = s.oid
         ORDER BY s.oid, t.oid),
       subscriptions AS (SELECT * FROM spock.subscription JOIN spock.node ON node_id = sub_origin),
-      copies AS (SELECT * FROM spock.local_sync_status JOIN subscriptions ON sub_id = sync_subid)
+      copies AS (SELECT * FROM spock.local_sync_status JOIN subscriptions ON sub_id = sync_subid),
+      extras (provider, text) AS (
+        SELECT node_name::text, format('the option %s in its subscription to %s', option, node_name)
+        FROM subscriptions, unnest(ARRAY['apply_delay = ' || nullif(sub_apply_delay, '0'),
+          'forward_origins = ' || nullif(sub_forward_origins, '{}')::text,
+          'force_text_transfer = ' || nullif(sub_force_text_transfer, false)]) AS option WHERE option IS NOT NULL
+        UNION ALL SELECT NULL, format('the subscription %I to the external node %I', sub_name, node_name)
+        FROM subscriptions WHERE node_name !~ '^n[0-9]+$'
+        UNION ALL SELECT NULL, format('the logical replication slot %I', slot_name) FROM pg_replication_slots
+        WHERE database = current_database() AND NOT temporary AND slot_name !~ '^(spk_|plan_recovery_)'
+        UNION ALL SELECT NULL, format('the slot %I of an external subscriber', slot_name) FROM pg_replication_slots
+        WHERE database = current_database() AND slot_name ~ '^spk_' AND slot_name !~ '_sub_n[0-9]+_n[0-9]+'
+        UNION ALL SELECT NULL, format('the %s %s of its Spock node', key, value)
+        FROM spock.local_node JOIN spock.node USING (node_id), jsonb_each_text(to_jsonb(node))
+        WHERE key IN ('location', 'country', 'info') AND value IS NOT NULL
+        UNION ALL SELECT NULL, format('the entry %I.%I.%I in spock.pii', pii_schema, pii_table, pii_column) FROM spock.pii)
     SELECT jsonb_build_object(
       'node', (SELECT node_name FROM spock.local_node JOIN spock.node USING (node_id)),
       'system', (SELECT system_identifier::text FROM pg_control_system()),
@@ -3282,6 +3432,7 @@ IFS= read -rd '' SQL_REPLICATION_METADATA <<'SQL' || true
       'partitions', (SELECT jsonb_object_agg(name, true) FROM relations WHERE relispartition),
       'subscriptions', (SELECT coalesce(jsonb_object_agg(node_name, jsonb_build_object('name', sub_name,
         'slot', sub_slot_name, 'sets', sub_replication_sets, 'is_enabled', sub_enabled)), '{}') FROM subscriptions),
+      'extras', ARRAY(SELECT to_jsonb(extras) FROM extras ORDER BY text),
       'syncing', ARRAY(SELECT format('%I.%I', sync_nspname, sync_relname) FROM copies
         WHERE sync_relname IS NOT NULL AND sync_status NOT IN ('r', 'y')),
       'copied_mb', (SELECT floor(sum(bytes_processed) / 1e6) FROM pg_stat_progress_copy WHERE command = 'COPY FROM'),
@@ -3542,7 +3693,7 @@ SQL
 #
 # Equal schemas can look different. Copying a node dumps its SQL expressions and parses them again, which moves casts
 # and parentheses. Nodes may also generate different names for constraints and indexes. So constraints and indexes are
-# identified by their definitions, without casts and parentheses.
+# identified by their definitions, without casts and parentheses. Queries also lose the aliases that parsing adds.
 IFS= read -rd '' SQL_DESCRIBE_SCHEMA <<'SQL' || true
     SET TimeZone = UTC;
     WITH schemas AS (
@@ -3566,9 +3717,29 @@ IFS= read -rd '' SQL_DESCRIBE_SCHEMA <<'SQL' || true
         UNION ALL SELECT format('%s.%I', name, attname), attacl FROM relations JOIN pg_attribute ON attrelid = id
         UNION ALL SELECT name, coalesce(proacl, acldefault('f', proowner)) FROM routines
         UNION ALL SELECT format('schema %I', nspname), coalesce(nspacl, acldefault('n', nspowner)) FROM schemas),
+      queries (parent, part, query) AS (
+        SELECT name, 'query', pg_get_viewdef(id) FROM relations WHERE relkind = 'v'
+        UNION ALL SELECT name, format('rule %I', rulename), ev_enabled::text || pg_get_ruledef(r.oid)
+        FROM relations JOIN pg_rewrite AS r ON ev_class = id AND rulename <> '_RETURN'
+        UNION ALL SELECT name, format('definition of trigger %I', tgname), pg_get_triggerdef(t.oid)
+        FROM relations JOIN pg_trigger AS t ON tgrelid = id AND NOT tgisinternal
+        WHERE tgnargs > 0 OR tgqual IS NOT NULL OR tgattr <> '' OR tgdeferrable
+        UNION ALL SELECT name, 'body', pg_get_function_sqlbody(oid) FROM routines WHERE prosqlbody IS NOT NULL
+        UNION ALL SELECT name, 'signature', concat(pg_get_function_arguments(oid), pg_get_function_result(oid)) FROM routines
+        UNION ALL SELECT name, 'configuration', proconfig::text FROM routines WHERE proconfig IS NOT NULL),
       objects (parent, part, definition) AS (
         SELECT name, NULL, concat('owned by ', relowner::regrole, CASE WHEN relrowsecurity THEN ', with row security' END)
         FROM relations
+        UNION ALL SELECT parent, part, 'version ' || to_hex(hashtext(regexp_replace(query,
+          '::(character varying|double precision|[a-z_.]+)([[][]])?| AS ("[^"]*"|\w+)(?=,|\)|;|\n|$)|[()]', '', 'g'))) FROM queries
+        UNION ALL SELECT name, 'forced row security', 'on' FROM relations WHERE relforcerowsecurity
+        UNION ALL SELECT name, 'option ' || option_name, option_value
+        FROM relations, pg_options_to_table(reloptions) WHERE relkind = 'v'
+        UNION ALL SELECT name, 'list of columns', string_agg(quote_ident(attname), ', ' ORDER BY attnum)
+        FROM relations JOIN pg_attribute ON attrelid = id AND attnum > 0 WHERE relkind = 'v' GROUP BY name
+        UNION ALL SELECT name, format('identity of column %I', attname), CASE attidentity WHEN 'a' THEN 'ALWAYS' ELSE 'BY DEFAULT' END
+        FROM relations JOIN pg_attribute ON attrelid = id AND attidentity <> '' AND NOT attisdropped
+        WHERE NOT relispartition
         UNION ALL SELECT name, format('column %I', attname), concat_ws(' ', format_type(atttypid, atttypmod),
           'COLLATE ' || nullif(nullif(attcollation, 0), 100)::regcollation, CASE WHEN attnotnull THEN 'NOT NULL' END,
           CASE attgenerated WHEN '' THEN 'DEFAULT ' ELSE 'GENERATED AS ' END || translate(pg_get_expr(adbin, adrelid), '()', ''))
@@ -3605,7 +3776,16 @@ IFS= read -rd '' SQL_DESCRIBE_SCHEMA <<'SQL' || true
         UNION ALL SELECT name, format('policy %I %s %s %s', polname, polcmd, pg_get_expr(polqual, id), pg_get_expr(polwithcheck, id)),
           'for ' || array_to_string(ARRAY(SELECT role::regrole::text FROM unnest(polroles) AS role ORDER BY 1), ', ')
         FROM relations JOIN pg_policy ON polrelid = id
+        UNION ALL SELECT name, format('kind of policy %I', polname), 'RESTRICTIVE'
+        FROM relations JOIN pg_policy ON polrelid = id AND NOT polpermissive
         UNION ALL SELECT name, NULL, 'version ' || to_hex(hashtext(prosrc)) FROM routines
+        UNION ALL SELECT name, 'declaration', concat_ws(' ',
+          CASE provolatile WHEN 'i' THEN 'IMMUTABLE' WHEN 's' THEN 'STABLE' ELSE 'VOLATILE' END,
+          CASE WHEN proisstrict THEN 'STRICT' END, CASE WHEN proleakproof THEN 'LEAKPROOF' END,
+          CASE WHEN prosecdef THEN 'SECURITY DEFINER of ' || proowner::regrole END) FROM routines
+        UNION ALL SELECT name, 'default', translate(pg_get_expr(typdefaultbin, 0), '()', '')
+        FROM types WHERE typdefaultbin IS NOT NULL
+        UNION ALL SELECT name, 'constraint NOT NULL', 'present' FROM types WHERE typnotnull
         UNION ALL SELECT name, NULL, coalesce((SELECT string_agg(quote_literal(enumlabel), ', ' ORDER BY enumsortorder)
           FROM pg_enum WHERE enumtypid = types.oid), format_type(typbasetype, typtypmod)) FROM types
         UNION ALL SELECT name, 'grant to ' || CASE grantee WHEN 0 THEN 'PUBLIC' ELSE grantee::regrole::text END,
@@ -3692,6 +3872,32 @@ IFS= read -rd '' SQL_CONFIGURE_SESSION <<'SQL' || true
         ('spock.enable_ddl_replication', 'off'), ('event_triggers', 'off')) AS wanted (name, value) USING (name);
     END $$;
 SQL
+
+# == postgres.sh
+
+# Reads psql's errors, and prints a sentence with the reason if Postgres has rejected a statement or the connection.
+# Prints nothing if Postgres has not answered. Only an error's first line is used, because its details may quote a row.
+describe_rejection() {
+  local instance="$1"
+  local line of_statement='^[[:upper:]]+:  (.*)' of_connection=' failed: [[:upper:]]+:  (.*)'
+  while IFS= read -r line; do
+    if [[ "${line}" =~ ${of_statement} ]]; then
+      echo "${instance} has rejected a statement (${BASH_REMATCH[1]})"
+      return
+    elif [[ "${line}" =~ ${of_connection} ]]; then
+      echo "${instance} has rejected the connection (${BASH_REMATCH[1]})"
+      return
+    fi
+  done
+}
+
+# Prints a line for each instance that has rejected a query in the last call of ask_instances for this database. Each
+# line begins with the instance's id.
+list_rejections() {
+  local database="$1"
+  local file="${SCRATCH}/rejections.${database}"
+  if [[ -s "${file}" ]]; then sort -- "${file}"; fi
+}
 
 # ==== 16. Verification ================================================================================================
 
@@ -3883,6 +4089,36 @@ jq_find_metadata_drift() {
               + "SELECT setval(\($name | literal), greatest(\($highest))::bigint + \($rank)00000000);" | unreplicated)}
         end;
 
+    # Returns the SQL that moves the sequence $name past its position on every node: by a million values, or by 1%
+    # of its remaining values if that is less. The margin covers what other nodes use until the statement has run.
+    def advance_past_all_nodes($name): [.metadata[].sequences[$name] | values] as $copies
+      | (if $copies[0].increment | startswith("-") then ["least", "seqmin"] else ["greatest", "seqmax"] end)
+        as [$furthest, $bound]
+      | "SELECT setval(seqrelid, (used + seqincrement * least(1000000, div(\($bound) - used, seqincrement * 100.0)))::bigint) "
+        + "FROM pg_sequence, CAST(\($furthest)(\($copies | map(.next) | join(", "))) AS numeric) AS used "
+        + "WHERE seqrelid = \($name | literal)::regclass;";
+
+    # Finds the sequences that the lost node had in replication sets, and the rebuilt node does not. Spock
+    # overwrites the subscribers'\'' sequence with the published value, even if that moves it backwards. Applications
+    # may have used the sequence on another node since the loss, so it is advanced first.
+    def published_sequence_drift: rebuilt_nodes as $node
+      | (.metadata[$node].sequences | to_entries[]) as {key: $name, value: $now}
+      | (saved_value($node; .sequences[$name].sets) - $now.sets) as $sets | select($sets != [])
+      | {$node, kind: "published sequence", is_certain: true,
+        text: "\($node) does not replicate the sequence \($name) (\($sets | join(", "))) as it should",
+        sql: ([advance_past_all_nodes($name),
+          ($sets[] | "SELECT spock.repset_add_seq(\(literal), \($name | literal), true);")] | join(" "))};
+
+    # Finds the sequences that another node publishes, and that are behind on the node that is being completed.
+    # Spock does not copy their values, and sends the next one only when the sequence has advanced. A subscriber may
+    # lag behind at any time, so this is not checked once the node is complete.
+    def received_sequence_drift: (.rebuilt as $node | select(.metadata[$node // ""]) | $node) as $node
+      | (.metadata[$node].sequences | to_entries[]) as {key: $name, value: $now}
+      | select(any(.metadata[original_nodes].sequences[$name] | select(.sets[0]);
+        . as $theirs | $now | is_behind($theirs)))
+      | {$node, kind: "published sequence", is_certain: true, sql: advance_past_all_nodes($name),
+        text: "the sequence \($name) on \($node) is behind the node that replicates it"};
+
     # Finds the materialized views that are empty on a rebuilt node, but should be populated.
     def view_drift: rebuilt_nodes as $node | (.metadata[$node].views[] | select(.is_populated | not).name) as $name
       | select(first((.saved_metadata[$node], .metadata[model_nodes($node)]).views[]?
@@ -3899,7 +4135,7 @@ jq_find_metadata_drift() {
 
     drop_metadata_of_other_database | . as $all
     | [extension_drift, replication_set_drift, table_drift, missing_tables, subscription_drift,
-      sequence_drift, view_drift]
+      sequence_drift, received_sequence_drift, published_sequence_drift, view_drift]
     | map(.node as $node | .is_of_rebuilt //= ($all | is_rebuilt($node)))' "$@"
 }
 
@@ -4056,13 +4292,24 @@ jq_assess_database() {
         "this script could not inspect the database"; "plan-recovery/log has the details. Run this script again"),
       rule("not-in-backup"; "broken"; .blocker == "not in backup"; .advice; empty);
 
+    # Whether each instance is either available according to the API, or `unknown`, and at least one is unknown.
+    # The API says `unknown` if its last report on an instance is over 10 s old. That makes the database "degraded",
+    # even if Postgres is fine.
+    def has_only_stale_reports: [.instances[].status] - ["available", "backing_up"] | unique == ["unknown"];
+
+    # Reports an instance that works, but on which the Control Plane has no recent report.
+    def stale_report_rules: .instances[] | rule("report-stale"; "to do"; .state and .status == "unknown";
+      "\(.id) works, but the Control Plane has no recent report on it";
+      "check that the Control Plane runs on \(.host), and that the clock of that host is right") + {settles: true};
+
     # Checks the states that the API reports for a database and its services. Ignores "degraded" while an
     # instance does not answer, because other rules cover that instance. It may be stopped on purpose, which
     # also makes the database "degraded" since Control Plane 0.11.
     def database_rules:
       first(
         rule("database-had-failed"; "excused"; had_failed; "the database had failed before the recovery"; empty),
-        rule("database-state"; "broken"; .state != "available" and (.state != "degraded" or all(.instances[]; .state));
+        rule("database-state"; "broken"; .state != "available"
+          and (.state != "degraded" or (all(.instances[]; .state) and (has_only_stale_reports | not)));
           "the database is \(.state)"; "see GET /v1/databases/\(.id)/tasks")),
       (select(had_failed | not).services[] | rule("service-down"; "broken"; .state != "running";
         "service \(.id) is \(.state)"; "check its log on \(.host)"));
@@ -4086,6 +4333,9 @@ jq_assess_database() {
         "could not query \(.id) from \($db.run.host)"; "plan-recovery/log says why"),
       rule("instance-down"; "broken"; true;
         "\(.id) is \(.status)\(if .error then " (\(.error))" else "" end)"; "check Patroni on \(.host)"));
+
+    # Gives the reason why Postgres has rejected a query. Other rules report the check that has failed with it.
+    def rejection_rules: .instances[]? | rule("query-rejected"; "unknown"; .rejection; .rejection; empty);
 
     # Checks that the Patroni of a running instance is connected to etcd.
     def instance_rules($db): .id as $id
@@ -4270,10 +4520,10 @@ jq_assess_database() {
         "the slot \(.) has no subscriber, and retains WAL"; run_on($node; "SELECT pg_drop_replication_slot(\(quoted));"))
         + {about: [$node, .]};
 
-    # Reports the saved warnings that rows may be missing ($notes), until the operator deletes their file.
+    # Reports the saved warnings that rows may be missing ($notes), until the operator accepts them.
     def saved_warning_rules($notes): ($notes[] | rule("repair-note"; "repair"; . != ""; .; empty)),
       rule("repair-note"; "repair"; $notes != []; "when you have dealt with the warnings above (see Repairing a node in databases.md), "
-        + "delete \(.run.data_dir)/plan-recovery/repairs/\(.id)"; empty);
+        + "close them with --accept on the recovery host"; empty);
 
     # Whether the operator has approved a difference between the schemas. etcd has each approved difference as a
     # line of JSON. Earlier releases stored the lines of the sentence that is built here, so it must not change.
@@ -4360,29 +4610,30 @@ jq_assess_database() {
     | [(select($is_verdict) | rule("deleted"; "broken"; .run.is_from_backup and .instances != {}
           and all(.instances[]; .state | not) and any($health[]; .status == "broken"); "no instance is running";
         "only if it was deleted after the backup, run bash recover.sh --delete-database \(.id)")),
-      $health[], (select($is_verdict) | unfinished_work_rules)] as $basics
+      $health[], (select($is_verdict) | unfinished_work_rules, stale_report_rules)] as $basics
     | [select($is_verdict) | ([.instances[] | select(.state) | next_failure_rules($db)] | unique[]),
       failover_rules, etcd_member_rules,
       ($replicas[] | primary as $primary | select([replica_rules($primary)] == []) | replica_slot_rules($db; $primary)),
       ($replicas[] | slot_snapshot_rules($db)),
       (select($has_all_nodes) | $primaries[] | unused_slot_rules($primaries))] as $readiness
     # Collect the warnings about missing rows (`notes`) that have to be saved:
-    # - each warning that is not saved yet
+    # - each warning that is not saved yet. One that was accepted in an earlier recovery does not count as saved
     # - each warning that another host has left in etcd
     # - a warning about a fault that has come back. If rows were compared after the warning was saved, the fault
     #   had ended by then, because rows are never compared during such a fault
-    | [.notes[]?] as $listed
+    | ([.notes[]?] - [.earlier_notes[]?]) as $listed
     | ($listed - (.verdict.notes // "" | split("\n"))) as $uncompared
     | def unless_in($earlier): .note | values | select(IN($earlier[] | sub(" \\(noted [^)]*\\)$"; "")) | not);
       ([($basics[] | unless_in(if is_fault then $uncompared else $listed end)), ($readiness[] | unless_in($listed)),
         .remote_notes[]?] | unique) as $new_notes
-    | ($listed + $new_notes | unique) as $notes
+    | ([.notes[]?] + $new_notes | unique) as $notes
 
     # Schemas and rows are compared only if all nodes answer and have no basic fault, such as broken replication.
     | ($has_all_nodes and (any($basics[]; is_fault) | not)) as $is_comparable
     | [select($is_comparable) | schema_rules($primaries)] as $schemas
     | [select($is_comparable and (any($schemas[]; is_fault) | not)) | row_rules($primaries; $notes)] as $rows
-    | ($basics + $readiness + [saved_warning_rules($notes)] + $schemas + $rows) as $all
+    | ($basics + $readiness + [saved_warning_rules($notes - [.accepted_notes[]?])] + $schemas + $rows) as $all
+    | ($all + [select(any($all[]; is_fault)) | rejection_rules]) as $all
     | . + {
       findings: [statuses[][0] as $status | $all[] | select(.status == $status) | {rule, status, text, about}],
       status: first((statuses[] | select(IN(.[0]; $all[].status))[1]), "ok"),
@@ -4461,6 +4712,7 @@ get_restore_plan_field() {
 # records that answer. Earlier releases had no restore plan, and recorded it in the marker file `current`.
 is_restored_data_current() {
   local rule
+  if has_recorded_step doubted; then return 1; fi # phase 4 has overruled the restore plan
   rule=$(get_restore_plan_field .promotion.rule) || abort
   [[ "${rule}" == 'keep-primaries' ]] || { [[ -z "${rule}" ]] && has_recovery_file current; }
 }
@@ -4495,6 +4747,9 @@ compare_rows_where_needed() {
       '{verdict: {run, notes, findings, remarks, is_unfinished, tables,
         choices: [.plan_id, .questions[]?.choices[]?.id | values],
         undecided: [.questions[]? | "\(.table) \(.rows)"]}, comparison: {$mode, $status}}')
+    if [[ "${mode}" == 'apply' ]]; then # the repair script may have saved a warning
+      outcome+=$(get_missing_rows_warnings "${database}" | jq -Rnc '{notes: [inputs], remote_notes: {}}')
+    fi
     report=$(jq --arg id "${database}" 'select(.id == $id or .id == null) | ., (select(.id) | {earlier_run: .verdict.run})' \
       <<<"${REPORTS} ${outcome}" | jq_assess_database -sc)
     others=$(jq -c --arg id "${database}" 'select(.id != $id)' <<<"${REPORTS}")
@@ -4551,10 +4806,8 @@ mark_accepted_findings() {
 # run uses the identity to recognize an accepted finding.
 add_finding_identities() {
   local database="$1" mode="$2"
-  local notes=''
-  if [[ -e "plan-recovery/repairs/${database}" ]]; then
-    notes=$(sort -u -- "plan-recovery/repairs/${database}") || return
-  fi
+  local notes
+  notes=$(get_missing_rows_warnings "${database}") || return
   jq_identify_findings -c --arg database "${database}" --arg mode "${mode}" --arg notes "${notes}" <<<"${REPORTS}"
 }
 
@@ -4580,14 +4833,15 @@ warn_of_unknown_acceptance_ids() {
 
 # Prints the verification report of $database, adding an `identity` to each finding that the operator can
 # accept. The identity is the rule's name plus the affected objects, so an acceptance survives rewording.
-# For warnings about missing rows, the identity is instead their saved, timestamped lines ($notes). A
+# For warnings about missing rows, the identity is instead the saved lines ($notes) that are still open. A
 # preview ($mode) has not saved its new warnings, so those come from `actions`, the report's to-do list.
 jq_identify_findings() {
   jq '
     select(.id == $database)
     | [select($mode == "preview").actions[] | select(startswith("note "))] as $unsaved
+    | ($notes / "\n" - [.accepted_notes[]?] | join("\n")) as $open
     | (.findings[] | select(.status | IN("repair", "at risk"))) |= (.identity =
-        if .rule == "repair-note" then [$notes, $unsaved[]] | join("\n") else [.rule, .about[]] | tojson end)' "$@"
+        if .rule == "repair-note" then [$open, $unsaved[]] | join("\n") else [.rule, .about[]] | tojson end)' "$@"
 }
 
 # == mark-accepted.jq
@@ -4597,7 +4851,8 @@ jq_identify_findings() {
 # $id is the ID with which the operator can accept all remaining findings. $given lists the IDs passed with
 # --accept. If $given includes $id, the remaining findings are accepted too. Otherwise the report offers $id
 # in its field `acceptance_id`.
-# If the set of accepted findings has changed, adds the action `accept`, which saves that set in etcd.
+# If the set of accepted findings has changed, adds the action `accept`, which saves that set in etcd. That action
+# also closes the accepted warnings about missing rows.
 # A finding that has disappeared loses its acceptance, unless the database is broken or unverified. In such
 # a database, the check behind the finding may just have been skipped.
 jq_mark_accepted() {
@@ -4610,7 +4865,8 @@ jq_mark_accepted() {
     | .findings[] |= (.is_accepted = IN(.identity; $accepted[]))
     | .acceptance_id = (if $id == "" or $is_given then null else $id end)
     | .used_acceptance_id = (if $is_given then $id else null end)
-    | .actions += [select($accepted != $before) | "accept"]' "$@"
+    | .actions += [select($accepted != $before or any(.findings[]; .rule == "repair-note" and .is_accepted))
+      | "accept"]' "$@"
 }
 
 # == report.sh
@@ -5043,6 +5299,10 @@ record_approval_ids_as_applied() {
 }
 
 # == losses.sh
+# Keeps track of missed commits. A `loss` is a JSON object that says which commits of the node `origin` never arrived on
+# `node`. Its other fields are commit times on the origin's clock, in seconds. It has one of two forms:
+#   {node, origin, after, before}    the commits between `after` and `before`
+#   {node, origin, after, reached}   the commits between `after` and the highest `reached` of any loss from that origin
 
 # Records in etcd that a promotion has been checked for skipped commits, so that verification need not compare all
 # tables. `timeline` identifies the promotion as DATABASE:NODE/CHECKSUM. The checksum is taken of the timeline history
@@ -5060,11 +5320,14 @@ record_checked_timeline() {
 # Saves a database's accepted findings in etcd, and records the --accept ID so that it cannot be used again.
 save_accepted_findings() {
   local report="$1"
-  local fields database ids record findings finding
-  fields=$(jq -r --arg recovery "${RECOVERY_ID}" \
-    '"\(.id) \([.used_acceptance_id | values]) \({$recovery, findings: .accepted_findings})"' <<<"${report}")
+  local fields database ids record warnings findings finding
+  # The identity of the warnings is their text. They are marked in their own keys, so the record leaves them out.
+  warnings=$(jq -r 'first(.findings[] | select(.rule == "repair-note" and .is_accepted).identity)' <<<"${report}")
+  fields=$(jq -r --arg recovery "${RECOVERY_ID}" --arg warnings "${warnings}" \
+    '"\(.id) \([.used_acceptance_id | values]) \({$recovery, findings: (.accepted_findings - [$warnings])})"' <<<"${report}")
   read -r database ids record <<<"${fields}"
   record_approval_ids_as_applied "${database}" "${ids}"
+  put_warnings_in_etcd "${database}" "${warnings}" "${RECOVERY_ID}"
   # Change: etcdctl put plan-recovery/accepted/<database>
   run etcdctl_timed put "plan-recovery/accepted/${database}" <<<"${record}"
   if [[ "${ids}" == '[]' ]]; then return 0; fi
@@ -5135,7 +5398,7 @@ run_child_script() {
   return "${status}"
 }
 
-# Succeeds if a script exists, and has its last line. Without that line, bash would do nothing, and exit with 0.
+# Succeeds if a script exists, and has its last line. An empty script cannot notice that itself, and exits with 0.
 is_complete_script() { [[ -f "$1" ]] && has_match -xF 'main "$@"' -- "$1"; }
 
 # Runs another script of this bundle, and exits if it fails. Passes on common options such as --verbose.
@@ -5266,7 +5529,7 @@ print_dry_run_detail() {
 #
 # Problem: the wording of messages changes between releases, and a power cut can lose the end of a log.
 # Rule: an event is a line of JSON in the log, with fixed names. It is on disk before the script goes on, and syslog
-# gets a copy. A failure to record an event never stops a script, because a rollback has to work on a full disk.
+# gets its safe fields. A failure to record an event never stops a script, because a rollback must work on a full disk.
 
 # Records an event of the given kind. Each further argument is NAME=VALUE. The JSON is built by hand, because starting
 # jq would take longer than writing the event to disk.
@@ -5286,7 +5549,7 @@ record_event() {
 # only queued in memory (EVENT_QUEUE). So nothing is recorded by a dry run, or by a run that fails those checks.
 record_events() {
   local events="$1"
-  local event
+  local event fields safe='event|recovery|user|login|title|status|changes|checksum|rule|steps|subject|effect|hosts?|database|nodes?|instance|without|tables'
   if [[ -n "${EVENT_QUEUE:-}" ]]; then
     printf '%s\n' "${events}" >>"${EVENT_QUEUE}" || true
     return 0
@@ -5294,13 +5557,14 @@ record_events() {
   # Put a colon after the script's name. That tells events apart from ordinary log messages that contain JSON.
   while IFS= read -r event; do LOG_NAME="${LOG_NAME}:" log "${event}"; done <<<"${events}" || true
   flush_to_disk "${LOG_FILE}" || true
-  # Errors are not sent to syslog, because they may quote database rows, and syslog has more readers than our log.
-  if [[ "${events}" == '{"event":"error"'* ]]; then return 0; fi
-  with_timeout 2 logger --tag plan-recovery --size 8192 <<<"${LOG_NAME} ${events//$'\n'/$'\n'${LOG_NAME} }" || true
+  # Syslog has more readers than our log, so it gets only the fields that hold names, codes, numbers or a step's title.
+  # Other text may quote a row or a secret. grep prints one field per line, and cannot match a value's escaped quotes.
+  fields=$(grep -oE '[{,]"('"${safe}"')":"([^"\]|\\.)*"' <<<"${events}") || return 0
+  fields="${fields//$'\n',/,}"
+  with_timeout 2 logger --tag plan-recovery --size 8192 <<<"${LOG_NAME} ${fields//$'\n'/\}$'\n'${LOG_NAME} }}" || true
 } 2>/dev/null
 
-# Logs and counts a command that changes something. The count is reported when the script ends. Each change appends one
-# byte to a file, because a counter variable would miss the changes made in subshells.
+# Logs and counts a command that changes something. It counts in a file, because a variable would miss subshells.
 log_change() {
   local command="$1"
   debug "run: ${command}"
@@ -6336,8 +6600,7 @@ print_title() {
   fi
 }
 
-# Prints the heading under which AUDIT.md, the review document, describes this script. The heading is printed only under
-# recover.sh, and only if the previous script had a different heading.
+# Under recover.sh, prints the heading of this script's part of AUDIT.md, unless the previous script was in that part.
 print_review_section_title() {
   local last
   if ! is_run_by_recover_sh; then return 0; fi

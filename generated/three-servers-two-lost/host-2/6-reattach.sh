@@ -1,4 +1,6 @@
 #!/usr/bin/env bash
+awk '/\r$/ { exit } /^main "\$@"$/ { whole = 1 } END { exit !whole }' "$0" || # stops a cut-off, CRLF or piped copy
+  { echo 'Copy this file again unchanged, and run: bash FILE'; exit 64; } #
 # host-2/6-reattach.sh: bring host-2 back with its host record, credentials and databases
 #
 # Cluster acme. Run as root on host-2 (192.168.104.2).
@@ -48,6 +50,8 @@
 #   report_unknown_databases:  [if a network partition has not been ruled out]
 #       etcdctl put plan-recovery/repairs/<instance> ...  @warn_of_unknown_instances:14
 #   ONLY ON RARER PATHS
+#   make_holds_wait_for_fenced_hosts:  [rarely, if the old cluster is running]
+#       etcdctl put plan-recovery/holds/<node> ...  (the node waits for its fenced hosts after all)  @make_holds_wait_for_fenced_hosts:6
 #   join_swarm:  [rarely, if this machine is not in the Swarm of $RECOVERY_HOST]
 #       docker tag <image> <its tag>  [if the image here has a digest, but no tag]  @tag_image:9
 #       docker node demote <this node>  [rarely, if this machine is in another Swarm, or has moved]  @demote_own_swarm_manager:11
@@ -70,6 +74,8 @@
 #   restore_database_services:  [rarely, if this machine is a new Swarm node]
 #       POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)  @create_swarm_object:6
 #       docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>  @update_service_node_constraints:11
+#   publish_local_warnings:  [rarely, if this host has saved a warning about missing rows that the restored etcd lacks]
+#       etcdctl put plan-recovery/warnings/<database>/<checksum>  [rarely, if rows may be missing]  @put_warnings_in_etcd:10
 #   move_dropped_instances_aside:  [rarely, if this host is back after its instances were dropped]
 #       mv <an old instance's directory> <next to it>/.before-$RECOVERY_ID/...  @set_instances_aside:13
 #       etcdctl put plan-recovery/cleared/host-2  @record_old_data_set_aside:3
@@ -77,8 +83,6 @@
 #       etcdctl put plan-recovery/repairs/<instance> ...  @warn_of_unknown_instances:14
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
-# A copy with Windows line endings, or one piped into bash, exits here.
-awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again unchanged, and run: bash FILE'; exit 64; } #
 if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with sh
   POSIXLY_CORRECT=1 # keeps a function from overriding exec
   exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" PLAN_SCRATCH="${PLAN_SCRATCH:-}" \
@@ -164,6 +168,7 @@ readonly -a CHANGES=(
   'leave_old_cluster|||  chattr -R +S certificates generated.config.json  (so that a power cut cannot leave them empty)'
   'tag_control_plane_image|||  docker tag <image> <its tag>  [if the image here has a digest, but no tag]'
   'report_unknown_databases||  [if a network partition has not been ruled out]|  etcdctl put plan-recovery/repairs/<instance> ...'
+  'make_holds_wait_for_fenced_hosts||  [rarely, if the old cluster is running]|  etcdctl put plan-recovery/holds/<node> ...  (the node waits for its fenced hosts after all)'
   'join_swarm||  [rarely, if this machine is not in the Swarm of %{RECOVERY_HOST}]|  docker tag <image> <its tag>  [if the image here has a digest, but no tag]'
   'join_swarm||  [rarely, if this machine is not in the Swarm of %{RECOVERY_HOST}]|  docker node demote <this node>  [rarely, if this machine is in another Swarm, or has moved]'
   'join_swarm||  [rarely, if this machine is not in the Swarm of %{RECOVERY_HOST}]|! docker swarm leave --force  (stops all of that Swarm'\''s containers here)  [rarely, if this machine is in another Swarm, or has moved]'
@@ -179,6 +184,7 @@ readonly -a CHANGES=(
   'start_and_rejoin_etcd|||  docker service update --replicas 1 ... --mount-add <start guard> control-plane_host-2  [rarely, if a rollback has scaled it down]'
   'restore_database_services||  [rarely, if this machine is a new Swarm node]|  POST http://localhost/{networks,services}/create  (on Docker'\''s socket, for each one that a database lacks)'
   'restore_database_services||  [rarely, if this machine is a new Swarm node]|  docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>'
+  'publish_local_warnings||  [rarely, if this host has saved a warning about missing rows that the restored etcd lacks]|  etcdctl put plan-recovery/warnings/<database>/<checksum>  [rarely, if rows may be missing]'
   'move_dropped_instances_aside||  [rarely, if this host is back after its instances were dropped]|  mv <an old instance'\''s directory> <next to it>/.before-%{RECOVERY_ID}/...'
   'move_dropped_instances_aside||  [rarely, if this host is back after its instances were dropped]|  etcdctl put plan-recovery/cleared/host-2'
   'report_database_drift||  [rarely, if a backup is restored]|  etcdctl put plan-recovery/repairs/<instance> ...'
@@ -221,6 +227,11 @@ preflight() {
 }
 
 apply() {
+  # This script may end the old cluster, so the promote script would not see it.
+  if [[ -n "${OLD_CLUSTER_HOSTS:-}" ]]; then
+    # Rarely: the old cluster is running
+    step '6.1a Make each held database node wait for its instances on fenced hosts' make_holds_wait_for_fenced_hosts
+  fi
   if [[ "${SWARM_MEMBERSHIP}" != 'member' ]]; then
     # Rarely: this machine is not in the Swarm of ${RECOVERY_HOST}
     step "6.1a Join the Swarm of ${RECOVERY_HOST}. Containers that another Swarm runs on this machine are stopped" join_swarm
@@ -241,6 +252,8 @@ apply() {
   if is_new_swarm_node || has_recorded_step new-node; then
     step "6.1f Recreate the database services of ${HOST}" restore_database_services
   fi
+  # Rarely: this host has saved a warning about missing rows that the restored etcd lacks
+  if has_unpublished_warnings; then step "6.1f Copy this host's warnings about missing rows to etcd" publish_local_warnings; fi
   check_pending_instance_cleanup
   # Rarely: this host is back after its instances were dropped
   if [[ -n "${PENDING_INSTANCE_CLEANUP}" ]]; then step '6.1f Set the data of dropped instances aside' move_dropped_instances_aside; fi
@@ -300,12 +313,12 @@ require_no_other_learner() {
 }
 
 # Reports any server that is still running the old cluster. The script continues despite this split brain, because
-# reattaching the old cluster's servers is what ends the split brain.
+# reattaching the old cluster's servers is what ends the split brain. Sets OLD_CLUSTER_HOSTS to those servers.
 report_old_cluster() {
-  local voters hosts host
+  local voters host
   voters=$(get_voters)
-  hosts=$(probe_old_cluster "${voters}" 1.3 | select_servers_in_state serving)
-  for host in ${hosts}; do report_split_brain "${host}"; done
+  OLD_CLUSTER_HOSTS=$(probe_old_cluster "${voters}" 1.3 | select_servers_in_state serving)
+  for host in ${OLD_CLUSTER_HOSTS}; do report_split_brain "${host}"; done
 }
 
 # Pins this host's Control Plane service to this machine, which has joined the Swarm under a new node ID.
@@ -603,20 +616,22 @@ start_returning_service() {
   # Change: docker service update --replicas 1 ... --mount-add <start guard> ${SERVICE}
   if [[ "${replicas}" == 0 ]]; then block_start_until_recovered "${SERVICE}" "${DATA_DIR}" "${recovery_id}"; fi
   poll_until "${DEADLINE_API}" "the API of ${HOST}" 'serving|uninitialized|swarm error' probe_returning_service || true
-  if ! is_one_of "${LAST_STATE}" serving uninitialized 'swarm error'; then require_no_service_error "${SERVICE}"; fi
+  if ! is_one_of "${LAST_STATE}" serving uninitialized 'swarm error'; then
+    require_no_service_error "${SERVICE}" "${DEADLINE_API}"
+  fi
   if is_one_of "${LAST_STATE}" 'swarm error' 'no container'; then
     die_timed_out "Docker does not start ${SERVICE}: ${LAST_STATE}" \
       'systemctl restart docker, wait a minute, then run this script again'
   fi
 }
 
-# Exits with Swarm's error if a service has failed to start. Passes if a task is running, or if Docker cannot list the
-# tasks. Reads the two newest tasks, because a task that is waiting to restart does not show the previous task's error.
+# Exits with Swarm's error if a service has failed to start during a wait of `limit` seconds that has just ended. Passes
+# if a task is running, or if Docker cannot list the tasks.
 require_no_service_error() {
-  local service="$1"
+  local service="$1" limit="$2"
   local error
   error=$(docker_once service ps --no-trunc --format '{{.CurrentState}} {{.Error}}' "${service}" 2>/dev/null \
-    | awk '$1 == "Running" || NR > 2 { exit } /"/ { print; exit }') || true
+    | find_recent_task_error "$((limit * ${WAIT_FACTOR:-1}))") || true
   if [[ "${error}" == Pending* ]]; then
     # Swarm stops trying to schedule a task if its service is updated while the task's node is down.
     die 75 "${service} does not start: ${error}" \
@@ -625,6 +640,21 @@ require_no_service_error() {
     die 75 "${service} does not start: ${error}" \
       "correct the cause (docker service logs ${service} may say more), then run this script again"
   fi
+}
+
+# Reads a service's tasks, newest first, as lines such as `Failed 3 weeks ago "ERROR"`. Prints a task that has failed in
+# the last `seconds`, or that Swarm still cannot schedule. Swarm keeps old tasks, whose errors say nothing about this
+# start. Two tasks are read, because a task that is waiting to restart does not show the previous task's error.
+find_recent_task_error() {
+  local seconds="$1"
+  awk -v limit="${seconds}" '
+    $1 == "Running" || NR > 2 { exit }
+    { age = limit + 1 } # Docker rounds the age down, so the highest possible age is taken
+    $2 == "Less" { age = 1 }
+    $2 == "About" && $4 == "minute" { age = 120 }
+    $3 ~ /^second/ { age = $2 + 1 }
+    $3 ~ /^minute/ { age = ($2 + 1) * 60 }
+    /"/ && (age <= limit || $1 == "Pending") { print; exit }'
 }
 
 # Prints the state of a returning host's API, or why its Control Plane is down: `no container` or `swarm error`. A Swarm
@@ -935,6 +965,94 @@ has_image_tag() {
   [[ "${name##*/}" == *:* ]]
 }
 
+# ==== 11. Rows ========================================================================================================
+# Finds out from replication positions and Spock's logs whether a node has missed any commits, and compares the nodes'
+# schemas. Only the repair script reads or writes an application's rows. It changes no row without the operator's
+# approval, except on a new copy of a node that is still closed to clients.
+#
+# State in plan-recovery/, on disk or in etcd: repairs, warnings
+
+# == warnings.sh
+# Keeps the warnings that a database may be missing rows or objects.
+#
+# Problem: such a warning describes a past event, which no later check can find again. It has to outlive the recovery
+# and the host that has saved it, because the next recovery may be led by another host, or restore an older backup.
+# Rule: each warning is a key below plan-recovery/warnings/DATABASE/ in etcd, with the value {text, accepted_in}. It is
+# open until --accept sets `accepted_in` to the recovery's ID. The host that saves a warning also keeps it as a line of
+# its file plan-recovery/repairs/DATABASE, and copies that line to etcd again if etcd lacks it.
+
+# Prints the warnings about a database that this host has saved, one per line.
+get_local_warnings() {
+  local database="$1"
+  local file="plan-recovery/repairs/${database}"
+  if [[ -e "${file}" ]]; then grep . -- "${file}" || has_exit_status 1; fi
+}
+
+# Prints the warnings about a database that this host has saved, and that etcd lacks.
+list_unpublished_warnings() {
+  local database="$1"
+  local own
+  own=$(get_local_warnings "${database}") || return
+  get_keys_below "plan-recovery/warnings/${database}/" | jq -r --arg own "${own}" '$own / "\n" - [.[].text] | unique[]'
+}
+
+# Succeeds if this host has saved a warning about any database that etcd lacks.
+has_unpublished_warnings() {
+  local file unpublished
+  for file in plan-recovery/repairs/*; do
+    if [[ ! -f "${file}" ]]; then continue; fi
+    unpublished=$(list_unpublished_warnings "${file##*/}") || abort
+    if [[ -n "${unpublished}" ]]; then return 0; fi
+  done
+  return 1
+}
+
+# ==== 10. Databases ===================================================================================================
+
+# == records.sh
+# Reads what etcd stores about databases. Each node of a database is one Patroni cluster, which Patroni calls a scope.
+
+# Prints the output of an etcdctl query, or exits.
+read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
+
+die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
+
+# Prints the databases' state in etcd as one JSON object (see jq_decode_records), or exits. It has the recovery's keys,
+# Patroni's keys and the Control Plane's instances, all at one revision. Arguments are further key prefixes to read.
+# The first attempt assumes that the Control Plane's keys begin with KEY_ROOT, which is usually empty. Their real prefix
+# is looked up only if that attempt fails, because the lookup costs another etcd login.
+# shellcheck disable=SC2120  # most callers need no further prefix
+read_etcd_database_state() {
+  local records root
+  if ! records=$(read_etcd_state_under_key_root "${KEY_ROOT:-}" "$@" 2>/dev/null); then
+    root=$(retry_once get_etcd_key_prefix) || die_etcd_unreadable
+    records=$(read_etcd_state_under_key_root "${root}" "$@") || die_etcd_unreadable
+  fi
+  printf '%s\n' "${records}"
+}
+
+# Reads the keys for read_etcd_database_state in one etcd transaction. Fails if `root` is not the right key prefix.
+read_etcd_state_under_key_root() {
+  local root="$1" prefixes=("/hosts/${HOST}" /instances/ "${@:2}")
+  local requests response values value
+  printf -v requests 'get --prefix %s\n' "${prefixes[@]/#\//${root}/}" /patroni/ \
+    plan-recovery/{accepted,cleared,holds,losses,promotions,quarantine,removed}/ \
+    plan-recovery/{repairs,restore,retired,schemas,set-up,timelines,verdicts,warnings}/
+  response=$(printf '\n%s\n\n' "${requests}"$'get plan-recovery\nget plan-recovery/incident\n' | etcdctl_timed txn -w json) || return
+  values=$(grep -o '"H4sI[^"]*' <<<"${response}") || has_exit_status 1 || return # gzip's signature in base64
+  for value in ${values//\"/}; do
+    echo "{\"${value}\":" && base64 -d <<<"${value}" | gzip -cd && echo '}' || exit
+  done | jq_decode_records -nce --arg root "${root}" /dev/fd/4 - 4<<<"${response}"
+}
+
+# Prints the etcd keys below a prefix as {KEY: VALUE}. Values that are JSON are parsed.
+get_keys_below() {
+  local prefix="$1"
+  read_etcd get -w json --prefix "${prefix}" | jq -c --arg prefix "${prefix}" '.kvs // []
+    | map({key: (.key | @base64d | ltrimstr($prefix)), value: (.value // "" | @base64d | (fromjson? // .))})
+    | from_entries'
+}
+
 # ==== 13. Hosts =======================================================================================================
 
 # == cleared-hosts.sh
@@ -983,42 +1101,6 @@ check_pending_instance_cleanup() {
 
 # ==== 10. Databases ===================================================================================================
 
-# == records.sh
-# Reads what etcd stores about databases. Each node of a database is one Patroni cluster, which Patroni calls a scope.
-
-# Prints the output of an etcdctl query, or exits.
-read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
-
-die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
-
-# Prints the databases' state in etcd as one JSON object (see jq_decode_records), or exits. It has the recovery's keys,
-# Patroni's keys and the Control Plane's instances, all at one revision. Arguments are further key prefixes to read.
-# The first attempt assumes that the Control Plane's keys begin with KEY_ROOT, which is usually empty. Their real prefix
-# is looked up only if that attempt fails, because the lookup costs another etcd login.
-# shellcheck disable=SC2120  # most callers need no further prefix
-read_etcd_database_state() {
-  local records root
-  if ! records=$(read_etcd_state_under_key_root "${KEY_ROOT:-}" "$@" 2>/dev/null); then
-    root=$(retry_once get_etcd_key_prefix) || die_etcd_unreadable
-    records=$(read_etcd_state_under_key_root "${root}" "$@") || die_etcd_unreadable
-  fi
-  printf '%s\n' "${records}"
-}
-
-# Reads the keys for read_etcd_database_state in one etcd transaction. Fails if `root` is not the right key prefix.
-read_etcd_state_under_key_root() {
-  local root="$1" prefixes=("/hosts/${HOST}" /instances/ "${@:2}")
-  local requests response values value
-  printf -v requests 'get --prefix %s\n' "${prefixes[@]/#\//${root}/}" /patroni/ \
-    plan-recovery/{accepted,cleared,holds,losses,promotions,quarantine,removed}/ \
-    plan-recovery/{repairs,restore,retired,schemas,set-up,timelines,verdicts}/
-  response=$(printf '\n%s\n\n' "${requests}"$'get plan-recovery\nget plan-recovery/incident\n' | etcdctl_timed txn -w json) || return
-  values=$(grep -o '"H4sI[^"]*' <<<"${response}") || has_exit_status 1 || return # gzip's signature in base64
-  for value in ${values//\"/}; do
-    echo "{\"${value}\":" && base64 -d <<<"${value}" | gzip -cd && echo '}' || exit
-  done | jq_decode_records -nce --arg root "${root}" /dev/fd/4 - 4<<<"${response}"
-}
-
 # == decode-records.jq
 
 # Turns the raw etcd keys that read_etcd_database_state has fetched into one JSON object. The object has Patroni's keys,
@@ -1036,7 +1118,7 @@ jq_decode_records() {
       instances: [below("\($root)/instances/")[] | {id: .instance_id, host: .host_id, database: .database_id,
         scope: "\(.database_id):\(.node_name)", created_at}]}
       + ([("accepted baselines cleared holds losses promotions quarantine removed repairs restore retired schemas",
-          "set-up timelines verdicts" | . / " ")[]
+          "set-up timelines verdicts warnings" | . / " ")[]
         as $folder | {($folder): below("plan-recovery/\($folder)/")}] | add)
     # Keep a quarantine only if the `created_at` saved with it matches the instance'\''s. An instance that was
     # removed and added again has the same id, but must not inherit the old quarantine.
@@ -1224,7 +1306,7 @@ list_promotion_keys() {
 
 run_promote_script() {
   run_bundle_script databases/promote.sh --host "${HOST}" --recovery-host "${RECOVERY_HOST}" "$@" \
-    ${OPTIONS[--also]:+--also "${OPTIONS[--also]}"} </dev/null >&3
+    ${OPTIONS[--also]:+--also "${OPTIONS[--also]}"} ${OPTIONS['--hold-promotions']:+--hold-promotions} </dev/null >&3
 }
 
 # #### Checks ##########################################################################################################
@@ -1842,6 +1924,18 @@ is_recovery_of_this_bundle() {
     || [[ "${recovery_id}" =~ ^"${CLUSTER}-${RECOVERY_HOST}"-[0-9a-f]+-[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
 }
 
+# Succeeds if the recovery with the given ID was begun with another bundle, whichever its recovery host is.
+is_recovery_of_other_bundle() {
+  local recovery_id="$1"
+  [[ -n "${recovery_id}" && "${recovery_id}" != *-"${RUN_DIGEST}"-* && "${recovery_id}" != *."${PLAN_FAMILY}"* ]]
+}
+
+# Prints how the operator can recognize the bundle that began a recovery. The argument is the recovery's name or ID.
+describe_bundle_of_recovery() {
+  local without_number="${1%-*}"
+  echo "the bundle whose recover.sh contains ${without_number##*-}"
+}
+
 # Exits unless any rollback that was begun on this host has finished.
 require_no_partial_rollback() {
   if is_recovery_in_state rolling-back; then
@@ -1865,12 +1959,16 @@ get_recovery_id_from_etcd() { etcdctl_timed get --print-value-only plan-recovery
 # Exits unless etcd answers, accepts this host's certificate and password, and was restored with this bundle. Sets
 # RECOVERY_ID and RUN_DIR from the ID that phase 4 has written to etcd.
 require_restored_cluster() {
-  local finish="finish phases 1 to 4 first: on ${RECOVERY_HOST}, run bash recover.sh"
+  local bundle finish="finish phases 1 to 4 first: on ${RECOVERY_HOST}, run bash recover.sh"
   export ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}"
   if ! is_listening "${RECOVERY_ETCD}"; then die 75 "etcd at ${RECOVERY_ETCD} does not answer" "${finish}"; fi
   if ! { RECOVERY_ID=$(get_recovery_id_from_etcd); } 2>"${SCRATCH}/error"; then
     require_no_login_or_tls_error "$(<"${SCRATCH}/error")"
     die 75 "etcd at ${RECOVERY_ETCD} does not answer" "run this script again in a minute, or ${finish}"
+  fi
+  if is_recovery_of_other_bundle "${RECOVERY_ID}"; then
+    bundle=$(describe_bundle_of_recovery "${RECOVERY_ID}")
+    finish="to continue its latest recovery, use ${bundle}. For a new recovery, ${finish}"
   fi
   if ! is_recovery_of_this_bundle "${RECOVERY_ID}"; then
     die 78 "the cluster at ${RECOVERY_ETCD} was not restored with this bundle" \
@@ -1970,8 +2068,7 @@ is_login_denied() {
 # Two facts count even if the record lacks them: the original data has been set aside, and the start guard is open. A
 # power cut can come between a change and its line in the record, and the record may have been deleted by accident.
 
-# Prints the state of the recovery in a directory. The state is normally the furthest stage that the recovery has
-# reached (see get_recovery_stage). These special states take precedence:
+# Prints the state of the recovery in a directory. That is its stage (see get_recovery_stage), or one of these:
 #   quorum-intact   the recovery only replaces hosts of a cluster that has kept its quorum, so nothing was restored
 #   superseded      a later recovery has begun
 #   rolling-back    a rollback has begun
@@ -1993,8 +2090,7 @@ get_recovery_state() {
   fi
 }
 
-# Prints the furthest stage that the recovery in a directory has reached, even if it was later rolled back or
-# superseded.
+# Prints the furthest stage that the recovery in a directory has reached, even if it was rolled back or superseded.
 #   on the recovery host   none, begun, restored, started (the restored cluster may have accepted writes), finished
 #   on any other host      none, begun, cleared (the host has set its old etcd data aside), rejoined
 get_recovery_stage() {
@@ -3493,6 +3589,61 @@ jq_build_swarm_requests() {
         | "service \(.Name) \(tojson)")' "$@"
 }
 
+# ==== 11. Rows ========================================================================================================
+
+# == warnings.sh
+
+# Copies all of this host's warnings to etcd, unless they are there already.
+publish_local_warnings() {
+  local file
+  for file in plan-recovery/repairs/*; do
+    if [[ -f "${file}" ]]; then publish_database_warnings "${file##*/}"; fi
+  done
+}
+
+publish_database_warnings() {
+  local database="$1"
+  local unpublished
+  unpublished=$(list_unpublished_warnings "${database}")
+  put_warnings_in_etcd "${database}" "${unpublished}" ''
+}
+
+# Writes warnings, one per line, to etcd. `accepted_in` is the ID of the recovery in which the operator has accepted
+# them, or empty for open warnings. A key is named after the warning's checksum, so writing it twice adds nothing.
+put_warnings_in_etcd() {
+  local database="$1" warnings="$2" accepted_in="$3"
+  local text hash record
+  while IFS= read -r text && [[ -n "${text}" ]]; do
+    hash=$(sha256sum <<<"${text}")
+    record=$(jq -Rc --arg accepted_in "${accepted_in}" '{text: ., $accepted_in}' <<<"${text}")
+    # Rarely: rows may be missing
+    # Change: etcdctl put plan-recovery/warnings/<database>/<checksum>
+    run etcdctl_timed put "plan-recovery/warnings/${database}/${hash:0:16}" <<<"${record}"
+  done <<<"${warnings}"
+}
+
+# ==== 12. Promotion ===================================================================================================
+
+# == doubt.sh
+# Makes a recovery more cautious when evidence arrives after phase 3 has decided which nodes to hold.
+#
+# Problem: the old cluster may run again at any time, and a replica may take over there. The operator then powers its
+# servers off, and no later probe sees it. The operator may also withdraw --no-partition.
+# Rule: until phase 4 has announced the recovery, every node with replicas is held after all. From then on, a node keeps
+# its primary, but a node that is still held waits for all of its instances.
+# Reason: after the announcement, applications have written to the primaries, so a hold would only add an outage. The
+# instances on lost hosts are quarantined, which keeps their commits.
+
+# Clears every hold's list of fenced hosts, so that each promotion waits for the instances on those hosts after all.
+make_holds_wait_for_fenced_hosts() {
+  local scopes scope
+  scopes=$(get_keys_below plan-recovery/holds/ | jq -r 'to_entries[] | select(.value.fenced[0]).key')
+  for scope in ${scopes}; do
+    # Change: etcdctl put plan-recovery/holds/<node> ... (the node waits for its fenced hosts after all)
+    run etcdctl_timed put "plan-recovery/holds/${scope}" '{"fenced":[]}'
+  done
+}
+
 # ==== 13. Hosts =======================================================================================================
 
 # == cleared-hosts.sh
@@ -3600,7 +3751,7 @@ run_child_script() {
   return "${status}"
 }
 
-# Succeeds if a script exists, and has its last line. Without that line, bash would do nothing, and exit with 0.
+# Succeeds if a script exists, and has its last line. An empty script cannot notice that itself, and exits with 0.
 is_complete_script() { [[ -f "$1" ]] && has_match -xF 'main "$@"' -- "$1"; }
 
 # Runs another script of this bundle, and exits if it fails. Passes on common options such as --verbose.
@@ -3784,7 +3935,7 @@ print_dry_run_detail() {
 #
 # Problem: the wording of messages changes between releases, and a power cut can lose the end of a log.
 # Rule: an event is a line of JSON in the log, with fixed names. It is on disk before the script goes on, and syslog
-# gets a copy. A failure to record an event never stops a script, because a rollback has to work on a full disk.
+# gets its safe fields. A failure to record an event never stops a script, because a rollback must work on a full disk.
 
 # Records an event of the given kind. Each further argument is NAME=VALUE. The JSON is built by hand, because starting
 # jq would take longer than writing the event to disk.
@@ -3804,7 +3955,7 @@ record_event() {
 # only queued in memory (EVENT_QUEUE). So nothing is recorded by a dry run, or by a run that fails those checks.
 record_events() {
   local events="$1"
-  local event
+  local event fields safe='event|recovery|user|login|title|status|changes|checksum|rule|steps|subject|effect|hosts?|database|nodes?|instance|without|tables'
   if [[ -n "${EVENT_QUEUE:-}" ]]; then
     printf '%s\n' "${events}" >>"${EVENT_QUEUE}" || true
     return 0
@@ -3812,13 +3963,14 @@ record_events() {
   # Put a colon after the script's name. That tells events apart from ordinary log messages that contain JSON.
   while IFS= read -r event; do LOG_NAME="${LOG_NAME}:" log "${event}"; done <<<"${events}" || true
   flush_to_disk "${LOG_FILE}" || true
-  # Errors are not sent to syslog, because they may quote database rows, and syslog has more readers than our log.
-  if [[ "${events}" == '{"event":"error"'* ]]; then return 0; fi
-  with_timeout 2 logger --tag plan-recovery --size 8192 <<<"${LOG_NAME} ${events//$'\n'/$'\n'${LOG_NAME} }" || true
+  # Syslog has more readers than our log, so it gets only the fields that hold names, codes, numbers or a step's title.
+  # Other text may quote a row or a secret. grep prints one field per line, and cannot match a value's escaped quotes.
+  fields=$(grep -oE '[{,]"('"${safe}"')":"([^"\]|\\.)*"' <<<"${events}") || return 0
+  fields="${fields//$'\n',/,}"
+  with_timeout 2 logger --tag plan-recovery --size 8192 <<<"${LOG_NAME} ${fields//$'\n'/\}$'\n'${LOG_NAME} }}" || true
 } 2>/dev/null
 
-# Logs and counts a command that changes something. The count is reported when the script ends. Each change appends one
-# byte to a file, because a counter variable would miss the changes made in subshells.
+# Logs and counts a command that changes something. It counts in a file, because a variable would miss subshells.
 log_change() {
   local command="$1"
   debug "run: ${command}"
@@ -4885,8 +5037,7 @@ print_title() {
   fi
 }
 
-# Prints the heading under which AUDIT.md, the review document, describes this script. The heading is printed only under
-# recover.sh, and only if the previous script had a different heading.
+# Under recover.sh, prints the heading of this script's part of AUDIT.md, unless the previous script was in that part.
 print_review_section_title() {
   local last
   if ! is_run_by_recover_sh; then return 0; fi
