@@ -62,7 +62,7 @@ test('deletes nothing if the Control Plane would reject the restore for its loca
   for (const id of ['host-2', 'host-3']) setHostState(cluster, id, 'unreachable');
   expectExit(await run('remove-host-2', '--also', 'host-3'), 78, 'add --delete-database db1');
   const options = ['--apply', '--also', 'host-3', '--restore-database', 'db1'];
-  expectExit(await run('remove-host-2', ...options), 3, 'db1 has a locale', 'Leave db1 for later');
+  expectExit(await run('remove-host-2', ...options), 78, 'db1 has a locale');
   expect(cluster.changes).toEqual([]);
 });
 

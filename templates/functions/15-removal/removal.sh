@@ -86,12 +86,11 @@ select_lost_hosts() {
 
 # Exits unless --delete-database or --restore-database names every database that has no node left.
 # Plans and checks the removal of the lost hosts from each database, before the first update is sent. Sets REMOVALS to
-# the affected databases that keep a node, and DELETIONS to those with no node left. A database that fails its checks is
-# in neither list, but in FAILED_JOBS.
+# the affected databases that keep a node, and DELETIONS to those with no node left. A database that keeps a node but
+# fails its checks is in neither list, but in FAILED_JOBS.
 plan_lost_host_removals() {
   local lost_hosts="$1"
   local database hosts missing
-  local -a unconfirmed=()
   for database in "${DATABASES[@]}"; do
     hosts=$(list_lost_hosts_of_database "${database}" "${lost_hosts}")
     if [[ -z "${hosts}" ]]; then continue; fi
@@ -99,19 +98,18 @@ plan_lost_host_removals() {
     # machine's instances, but their data is gone, so they would make the update fail.
     missing=$(list_instances_without_data "${database}") || die_database_unreadable "${database}"
     hosts+="${missing:+,${HOST}}"
-    if ! has_no_node_left "${database}" "${hosts}"; then
+    if has_no_node_left "${database}" "${hosts}"; then
+      require_all_instances_lost "${database}" "${missing}"
+      require_lost_instances_not_recreated "${database}"
+      DELETIONS+=("${database}")
+    else
       require_support_for_host_removal "${database}"
       run_isolated require_removable_hosts "${database}" "${hosts}" "${missing}"
       if ! has_job_failed "${database}"; then REMOVALS+=("${database}"); fi
-    elif is_deletion_confirmed "${database}" || is_database_being_deleted "${database}"; then
-      plan_database_deletion "${database}" "${missing}"
-    else
-      require_all_instances_lost "${database}" "${missing}"
-      unconfirmed+=("${database}")
     fi
   done
-  # The last copy of a database is the one reason to stop the whole removal. It may show that the wrong host was named.
-  require_consent_to_delete "${unconfirmed[@]}"
+  # The last copy of a database is a reason to stop the whole removal, because its disk may be worth getting back.
+  require_consent_to_delete "${DELETIONS[@]}"
 }
 
 # Exits unless a database can drop its lost instances, and its surviving nodes can be checked for missed commits.
@@ -132,20 +130,6 @@ require_removable_hosts() {
 has_no_node_left() {
   local database="$1" lost_hosts="$2"
   is_database_being_deleted "${database}" || ! has_node_on_other_hosts "${database}" "${lost_hosts}"
-}
-
-# Adds a database that has no node left to DELETIONS, if it passes the checks for a deletion.
-plan_database_deletion() {
-  local database="$1" missing="$2"
-  run_isolated require_deletable_database "${database}" "${missing}"
-  if ! has_job_failed "${database}"; then DELETIONS+=("${database}"); fi
-}
-
-require_deletable_database() {
-  local database="$1" missing="$2"
-  require_all_instances_lost "${database}" "${missing}"
-  require_lost_instances_not_recreated "${database}"
-  require_consent_to_delete "${database}"
 }
 
 # Exits if the Control Plane is version 0.6, which cannot take a lost host out of a database.

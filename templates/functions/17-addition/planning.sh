@@ -14,13 +14,22 @@ plan_lost_instance_removals() {
     if [[ -n "${missing}" ]]; then hosts+="${hosts:+,}${HOST}"; fi
     if has_no_node_left "${database}" "${hosts}" \
       || { is_deletion_confirmed "${database}" && is_deleted_since_backup "${database}"; }; then
-      plan_database_deletion "${database}" "${missing}"
+      run_isolated require_deletable_database "${database}" "${missing}"
+      if ! has_job_failed "${database}"; then DELETIONS+=("${database}"); fi
     elif [[ -n "${hosts}${rebuilt}" ]]; then
       require_support_for_host_removal "${database}"
       run_isolated require_rebuildable_instances "${database}" "${hosts}" "${missing}"
       if ! has_job_failed "${database}"; then REMOVALS+=("${database}"); fi
     fi
   done
+}
+
+# Exits unless a database has no instance with data left, and an option names it.
+require_deletable_database() {
+  local database="$1" missing="$2"
+  require_all_instances_lost "${database}" "${missing}"
+  require_lost_instances_not_recreated "${database}"
+  require_consent_to_delete "${database}"
 }
 
 # Exits unless a database can drop its instances on the given hosts, and has a running instance to copy them from.

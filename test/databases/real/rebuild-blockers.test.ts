@@ -71,8 +71,8 @@ test('a node that could not be copied again is dropped only if its host is retir
     ALTER INDEX films_pkey SET TABLESPACE fast`,
   );
   await loseN3();
-  expectExit(await removeN3(), 78, 'films_pkey is in the tablespace', '--retire host-3');
-  expect(cluster.changes).toEqual([]);
+  expectExit(await removeN3(), 75, 'films_pkey is in the tablespace', '--retire host-3');
+  expect(cluster.changes).toEqual(['unregister host-3']);
   expectExit(await removeN3('--retire', 'host-3'), 0);
 });
 

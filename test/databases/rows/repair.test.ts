@@ -33,7 +33,7 @@ test('a survivor gets the inserts, updates and deletes that it has missed, and o
 
   const row = /n2 +public."Order Lines" +2 +1 +1 +missed commits of n3/u;
   const preview = await runScript('remove-host-3');
-  expectExit(preview, 78, row, 'compared 3 of its 4 replicated tables');
+  expectExit(preview, 3, row, 'compared 3 of its 4 replicated tables', 'Leave db1 for later');
   expectExit(await runScript('remove-host-3', '--approve', findProposal(preview.output)), 3, row);
   const plan = JSON.parse((await repair('--also', 'host-3', '--json')).stdout).databases.db1;
   expect(plan.changes).toContainEqual({
