@@ -3,6 +3,7 @@
 import { once } from 'node:events';
 import {
   appendFileSync,
+  existsSync,
   mkdirSync,
   mkdtempSync,
   readFileSync,
@@ -197,6 +198,8 @@ export async function startHost(orchestrator: Site['orchestrator'] = 'swarm') {
     read,
     write,
     recordStep,
+    /** A script writes its log to disk only once its preflight checks have passed. */
+    hasPassedPreflight: () => existsSync(join(directory, 'plan-recovery/log')),
     loseInstanceData: () => rmSync(join(directory, 'instances'), { recursive: true }),
     directory,
     /** The installed jq may be 1.6, which is slow to start but must work too. */

@@ -45,10 +45,9 @@ test.each([
   ['GET /v1/hosts', []],
   [update, [update]],
 ])('a host that comes back at %s loses nothing more', async (moment, changes) => {
-  const { cluster, remove, port } = await loseHost2();
+  const { cluster, remove, port, hasPassedPreflight } = await loseHost2();
   cluster.onRequest = (request) => {
-    if (request !== moment || !cluster.commands.join().includes('put plan-recovery/incident'))
-      return;
+    if (request !== moment || !hasPassedPreflight()) return;
     cluster.onRequest = () => {};
     startControlPlane('127.0.0.2', port);
   };

@@ -170,9 +170,9 @@ test('a database without a surviving node is deleted only when it is named', asy
 });
 
 test('a database that gains a node after the preflight checks is not deleted', async () => {
-  const { cluster, remove } = await loseLastNode();
+  const { cluster, remove, hasPassedPreflight } = await loseLastNode();
   cluster.onRequest = () => {
-    if (!cluster.commands.some((command) => command.includes('put plan-recovery/incident'))) return;
+    if (!hasPassedPreflight()) return;
     cluster.etcd.set('/database_specs/db1', JSON.stringify(storedSpec));
   };
   expectExit(await remove('--delete-database', 'db1'), 75, 'the spec of database db1 has changed');
@@ -508,6 +508,7 @@ test('an update without a response has not succeeded', async () => {
 test('deletes what the Control Plane deletes for a host, and its record last', async () => {
   const { cluster, remove } = await loseHost2();
   cluster.keyRoot = '/acme';
+  cluster.overrides.set('GET /v1/databases', [200, { databases: [] }]);
   expectExit(await remove(), 0);
   expect(
     cluster.commands.join('\n').match(/member remove .*|user delete host.*|del \/.*/gu),
