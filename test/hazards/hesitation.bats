@@ -118,7 +118,8 @@ world_with_replica() {
   in_world write_to_clusters
   lose_hosts host-3 host-4
   recover host-1 --yes --replace host-3
-  assert_refuses 78 'host-4, which is not healthy'
+  assert_ended 3
+  assert_line --partial 'host-4, which is not healthy'
   refute_output --partial 'Dropped'
 }
 
@@ -201,8 +202,9 @@ world_with_replica() {
   lose_hosts host-3 host-4
   set_state swarm-delay 20
   in_world switched_on host-4
-  allowed with-client/host-1/5-remove.sh:host-3 --quorum-intact
-  assert_output --partial 'Waiting for the client hosts'
+  applied with-client/host-1/5-remove.sh:host-3 --quorum-intact
+  assert_output --regexp 'Waiting for .*(host-4|the client hosts)'
+  assert_equal "$(list_placed_hosts)" 'host-1 host-2 host-4'
 }
 
 @test "an instance keeps its data if its removal was recorded, but never sent" {

@@ -130,9 +130,9 @@ get_report_field() { sed -n "s/^$1: *//p" "$(here plan-recovery/rehearsal-report
 @test "a site that has never downloaded a manifest gets the built-in default image" {
   local default='ghcr.io/pgedge/pgedge-postgres:18.4-spock5.0.10-standard-1'
   WORLD_INTACT=yes build_world "${three}"
-  set_state image hub:5000/cp:v0.9.0@sha256:1d
+  set_state image hub:5000/cp:v1.0.0@sha256:1d
   applied "${rehearse}"
-  assert_equal "$(<"$(here plan-recovery/images)")" "${default}"$'\nhub:5000/cp:v0.9.0@sha256:1d\npgedge-postgres:18.4'
+  assert_equal "$(<"$(here plan-recovery/images)")" "${default}"$'\nhub:5000/cp:v1.0.0@sha256:1d\npgedge-postgres:18.4'
 
   set_state image hub:5000/cp@sha256:1d
   fault 'docker cp*' answer 'another program'

@@ -108,7 +108,7 @@ plan_adding_hosts_back() {
     die 78 "--rebuild would drop a node of database ${database}, but this run could not add that node again" \
       'make sure that its hosts are up, and add --all'
   fi
-  require_valid_host_addition "${database}"
+  require_valid_host_addition "${database}" "${lost}"
   require_no_stale_instance_data "${database}"
 }
 
@@ -186,12 +186,13 @@ write_update_request() {
 }
 
 # Exits unless the update that adds hosts back to a database is valid, and its new nodes can be copied.
+# The database still lists its instances on `lost_hosts`, but drops them before this update.
 require_valid_host_addition() {
-  local database="$1"
+  local database="$1" lost_hosts="$2"
   local directory="${SHARED_SCRATCH}/databases/${database}"
   write_update_request "${database}" addition
   if [[ ! -s "${directory}/addition.json" ]]; then return 0; fi
-  require_valid_update "${database}" "${directory}/addition.json" '' 'run recover.sh --replace'
+  require_valid_update "${database}" "${directory}/addition.json" "${lost_hosts}" 'run recover.sh --replace'
   require_no_stopped_node "${database}" "${directory}/addition.json"
   if ! has_nodes_to_copy "${database}"; then return 0; fi
   # The services are added only when the new node is opened, which must not fail after hours of copying.
