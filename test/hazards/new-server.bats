@@ -23,6 +23,7 @@ replace_server_that_was_set_up() {
   recovered host-1 'The recovery is finished'
 }
 
+# bats test_tags=exhaustive
 @test "no host calls the recovery finished while a new server could not be set up" {
   replace_server_that_was_set_up
   fault 'systemctl enable --now plan-*' fail '1 Failed to enable unit' 1

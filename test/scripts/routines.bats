@@ -126,6 +126,7 @@ list_copies_for() {
   done | sort | xargs
 }
 
+# bats test_tags=exhaustive
 @test "after a change of the backup key, one of the two keys opens each copy" {
   local section='A new backup key' commands public_key
   cd "${BATS_TEST_TMPDIR}"
@@ -155,6 +156,7 @@ set_control_plane_version() {
   fault 'curl*/v1/version*' answer "{\"version\": \"${version}\"}"
 }
 
+# bats test_tags=exhaustive
 @test "after an upgrade of the Control Plane, the rehearsal fails until the set-up has run again" {
   local section='Upgrading the Control Plane'
   WORLD_INTACT=yes build_world before-the-incident

@@ -60,6 +60,7 @@ use_bundle() {
   assert_line --partial "start with: sudo bash '${GENERATED}/${three}'/triage.sh"
 }
 
+# bats test_tags=exhaustive
 @test "a quick revival is offered until it has been accepted" {
   use_bundle "${three}"
   run on_machine host-1 "${GENERATED}/${three}/set-up.sh"

@@ -159,6 +159,7 @@ get_recorded_decisions() { cat -- "${WORLD}/state/keys/$(get_state current)/plan
   assert grep -qE 'recover@host-1: .*"event":"decisions".*"user":"root"' "$(here plan-recovery/log)"
 }
 
+# bats test_tags=exhaustive
 @test "--return says that it is too late for a host that has been removed" {
   build_world "${three}"
   recovered host-1 'Log in to host-3' "${fenced[@]}" --replace host-2
@@ -205,6 +206,7 @@ get_recorded_decisions() { cat -- "${WORLD}/state/keys/$(get_state current)/plan
   refute [ -d "$(run_dir host-1 2)" ]
 }
 
+# bats test_tags=exhaustive
 @test "so is that of the second voter, and the recovery host goes on if that voter comes back during phase 1's checks" {
   compile_variant plain-systemd "${three}" '.orchestrator = "systemd" | del(.swarm)'
   build_world plain-systemd
@@ -223,6 +225,7 @@ get_recorded_decisions() { cat -- "${WORLD}/state/keys/$(get_state current)/plan
   refute [ -d "$(run_dir host-1 2)" ]
 }
 
+# bats test_tags=exhaustive
 @test "a new server that reboots just after its join is not told that its disk is the wrong one" {
   compile_variant plain-systemd "${three}" '.orchestrator = "systemd" | del(.swarm)'
   build_world plain-systemd
@@ -288,6 +291,7 @@ get_recorded_decisions() { cat -- "${WORLD}/state/keys/$(get_state current)/plan
   recovered host-1 'The recovery is finished'
 }
 
+# bats test_tags=exhaustive
 @test "a promotion that another host has finished is not announced again" {
   WORLD_INTACT=yes build_world "${three}"
   in_world add_replica host-2 host-1

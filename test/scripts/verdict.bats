@@ -62,6 +62,7 @@ add_repair_note() {
   refute_output --partial 'until every Patroni has asked'
 }
 
+# bats test_tags=exhaustive
 @test "the recovery host restarts for Patroni's sake if all other servers are new" {
   local host
   build_world "${three}"
@@ -87,6 +88,7 @@ add_repair_note() {
   already_done "${script}"
 }
 
+# bats test_tags=exhaustive
 @test "if a restart would leave Patroni without etcd, verification waits until its list of members has expired" {
   local number
   build_world "${three}"

@@ -126,6 +126,7 @@ load case
   assert_line --regexp 'app +NOT VERIFIED'
 }
 
+# bats test_tags=exhaustive
 @test "an instance whose name does not resolve is broken, and the printed command mends it" {
   local remedy
   world_after "${verify}"
