@@ -66,6 +66,21 @@ test('deletes nothing if the Control Plane would reject the restore for its loca
   expect(cluster.changes).toEqual([]);
 });
 
+test('deletes nothing for a restore if every host of the database is retired', async () => {
+  const { cluster, run } = await startHost();
+  cluster.database.spec.backup_config = { repositories: [repository] };
+  cluster.database.spec.nodes = cluster.database.spec.nodes.slice(1, 2);
+  setHostState(cluster, 'host-2', 'unreachable');
+  const retire = (...options: string[]) => run('remove-host-2', '--retire', 'host-2', ...options);
+  expectExit(await retire(), 78, 'Otherwise add --delete-database db1');
+  expectExit(
+    await retire('--apply', '--restore-database', 'db1'),
+    78,
+    'all of its hosts are retired',
+  );
+  expect(cluster.changes).toEqual([]);
+});
+
 test('restores the node that has backups, and copies the others from it', async () => {
   const { cluster, joinHosts, reAdd } = await loseSite();
   expectExit(await reAdd(), 0, 'db1 is restored once a host of its node n2 has joined');

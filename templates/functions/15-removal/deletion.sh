@@ -35,6 +35,13 @@ require_consent_to_delete() {
     if has_backup_repository "${database}" && has_locale "${database}" && ! is_deletion_confirmed "${database}"; then
       warn "database ${database} has a locale in its spec, which the Control Plane cannot restore, so you will have to restore it yourself. Deleting it keeps its backups"
       lost+="${lost:+,}${database}"
+    elif has_backup_repository "${database}" && ! has_host_to_restore_on "${database}"; then
+      if is_listed "${database}" "${OPTIONS['--restore-database']:-}"; then
+        die 78 "database ${database} cannot be restored, because all of its hosts are retired" \
+          'replace one of them instead of retiring it. Or use --delete-database, which keeps its backups, and restore it yourself on another host'
+      fi
+      warn "all hosts of database ${database} are retired, so you will have to restore it yourself on another host. Deleting it keeps its backups"
+      lost+="${lost:+,}${database}"
     elif has_backup_repository "${database}"; then
       restorable+="${restorable:+,}${database}"
       if is_listed "${database}" "${OPTIONS['--restore-database']:-}"; then
@@ -53,6 +60,14 @@ require_consent_to_delete() {
   choices="${restorable:+ --restore-database ${restorable}}${lost:+ --delete-database ${lost}}"
   die 78 "every node of ${unconfirmed} is on a destroyed host, or has no data on ${HOST}" \
     "bring one of those hosts back, or mount the missing disk, if you can. Otherwise add${choices}${restorable:+ (or --delete-database, if there is no backup to restore)}"
+}
+
+# Succeeds unless every host of a database is retired. A restored node goes back to one of its own hosts.
+has_host_to_restore_on() {
+  local database="$1"
+  local retired
+  retired=$(list_retired_hosts) || abort
+  has_node_on_other_hosts "${database}" "${retired}"
 }
 
 # Succeeds if the database's spec sets a locale.

@@ -189,9 +189,9 @@ require_nodes_can_be_rebuilt() {
   local nodes rebuilt retired host replaced=''
   nodes=$(read_removal_plan "${database}" '.dropped[]')
   rebuilt=$(read_removal_plan "${database}" .rebuilt)
-  retired=$(read_etcd get --prefix --keys-only plan-recovery/retired/ | sed 's|.*/||')
+  retired=$(list_retired_hosts)
   for host in ${hosts//,/ }; do
-    if ! is_listed "${host}" "${OPTIONS[--retire]:-},${retired}"; then replaced+="${replaced:+,}${host}"; fi
+    if ! is_listed "${host}" "${retired}"; then replaced+="${replaced:+,}${host}"; fi
   done
   if [[ -z "${nodes}" || -z "${replaced}${rebuilt}" ]]; then return 0; fi
   require_copyable_database "${database}" "${directory}/removal.json" \

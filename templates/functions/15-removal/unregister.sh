@@ -101,6 +101,13 @@ is_retirement_pending() {
   [[ -z "${retired}" ]]
 }
 
+# Prints the hosts that no machine will replace, separated by commas: those in --retire, and those that etcd lists.
+list_retired_hosts() {
+  local recorded
+  recorded=$(read_etcd get --prefix --keys-only plan-recovery/retired/ | sed -n 's|.*/||p' | paste -sd ,) || return
+  echo "${OPTIONS[--retire]:-},${recorded}"
+}
+
 record_host_retirement() {
   local host="$1"
   # Change: etcdctl put plan-recovery/retired/${host}
