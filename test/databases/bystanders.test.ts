@@ -102,7 +102,7 @@ test('a replica that was stopped on purpose runs only for the update, and a prim
   const { instances, spec } = cluster.database;
   const primary = instances.find(({ host_id }) => host_id === 'host-3') ?? expect.fail();
   const stop = (instance: typeof primary) => {
-    instance.state = 'stopped';
+    instance.state = 'unknown'; // as on systemd. Swarm says `stopped`
     cluster.tasks = [
       { task_id: 'a', type: 'stop_instance', status: 'completed', instance_id: instance.id },
     ];

@@ -3,4 +3,4 @@
 input as {$spec} | input as {$instances}
 | first($spec.nodes[] as $node
   | [$instances[]? | select(.node_name == $node.name and IN(.host_id; $node.host_ids[]))]
-  | select(. != [] and all(.state == "stopped" and IN(.id; $stopped / "\n" | .[])))[0].id)
+  | select(. != [] and all(IN(.state; "stopped", "unknown") and IN(.id; $stopped / "\n" | .[])))[0].id)

@@ -8,30 +8,29 @@
 # Tells the operator, for the confirmation prompt, what else the update of a database does.
 announce_update_side_effects() {
   local database="$1"
-  local stopped instance
+  local directory="${SHARED_SCRATCH}/databases/${database}" request='request.json' stopped instance
   announce_planned_effect "${database}" updated 'restarts Postgres where a setting needs it, as after an upgrade of the Control Plane'
   if has_recorded_step from-backup; then
     announce_planned_effect "${database}" spec-reverted 'gets the passwords and settings that the restored backup has'
   fi
-  if is_true '.state == "failed"' "${SHARED_SCRATCH}/databases/${database}/database.json"; then
+  if is_true '.state == "failed"' "${directory}/database.json"; then
     announce_planned_effect "${database}" retried 'gets the spec of its last update, which has failed'
   fi
-  stopped=$(list_instances_to_keep_stopped "${database}")
+  if [[ -e "${directory}/removal.json" ]]; then request='removal.json'; fi
+  stopped=$(list_instances_to_keep_stopped "${database}" "${directory}/${request}")
   for instance in ${stopped}; do
     announce_planned_effect "${database}" "stopped-again:${instance}" "runs its stopped instance ${instance} during the update, and stops it again"
   done
 }
 
-# Prints the instances of a database that were stopped through the API, and are still stopped. Also prints those that an
-# interrupted run has not stopped again.
+# Prints the instances in an update request that were stopped through the API, and still do not run. Also prints those
+# that an interrupted run has not stopped again.
 list_instances_to_keep_stopped() {
-  local database="$1"
-  local directory="${SHARED_SCRATCH}/databases/${database}"
+  local database="$1" request_file="$2"
   local stopped
   stopped=$(list_stopped_instances "${database}") || die_database_unreadable "${database}"
-  jq -nr --arg stopped "${stopped}" 'input as {$instances} | input as {$update}
-    | [$instances[]? | select(.state == "stopped").id | select(IN($stopped / "\n" | .[]))] + $update.stopped
-    | unique[]' "${directory}"/{database,record}.json
+  jq_list_instances_to_keep_stopped -nr --arg stopped "${stopped}" \
+    "${request_file}" "${SHARED_SCRATCH}/databases/${database}"/{database,record}.json
 }
 
 # Starts the instances that were stopped on purpose, once the pending update's record lists them.
@@ -41,10 +40,12 @@ start_stopped_instances() {
   instances=$(jq -r '.update.stopped[]?' "${SHARED_SCRATCH}/databases/${database}/record.json")
   for instance in ${instances}; do
     state=$(probe_instance_state "${database}" "${instance}") || die_database_unreadable "${database}"
-    if [[ "${state}" != 'stopped' ]]; then continue; fi
+    if ! is_one_of "${state}" stopped unknown; then continue; fi
     info "Starting ${instance}, because the update needs every instance. It will be stopped again"
     # Change: POST ${RECOVERY_API}/v1/databases/${database}/instances/<instance>/start-instance
-    change_instance_state "${database}" "${instance}" start available
+    run_instance_task "${database}" "${instance}" start
+    wait_for "${DEADLINE_TASK}" "${instance} to start" 'check its Patroni' available \
+      probe_instance_state "${database}" "${instance}"
   done
 }
 
@@ -62,20 +63,23 @@ stop_instances_again() {
     elif is_one_of "${LAST_STATE}" available degraded; then
       info "Stopping ${instance} again"
       # Change: POST ${RECOVERY_API}/v1/databases/${database}/instances/<instance>/stop-instance
-      change_instance_state "${database}" "${instance}" stop stopped
+      run_instance_task "${database}" "${instance}" stop
     fi
     # shellcheck disable=SC2016  # a jq variable
     edit_removal_state "${database}" --arg instance "${instance}" '.update.stopped -= [$instance]'
   done
 }
 
-# Asks the API to `start` or `stop` an instance, and waits until the instance has the expected state.
-change_instance_state() {
-  local database="$1" instance="$2" verb="$3" expected="$4"
-  local task
+# Asks the API to `start` or `stop` an instance, and waits for that task. It is saved in a file of its own, because the
+# caller still needs the task of the update.
+run_instance_task() {
+  local database="$1" instance="$2" verb="$3"
+  local file="${SCRATCH}/instance-task.json" task failure
   task=$(start_api_task POST "/v1/databases/${database}/instances/${instance}/${verb}-instance")
-  wait_for "${DEADLINE_TASK}" "${instance} to ${verb}" "see GET /v1/databases/${database}/tasks/${task}" \
-    "${expected}" probe_instance_state "${database}" "${instance}"
+  wait_for "${DEADLINE_TASK}" "the Control Plane to ${verb} ${instance}" "see GET /v1/databases/${database}/tasks/${task}" \
+    finished probe_task "/v1/databases/${database}/tasks/${task}" "${file}"
+  failure=$(jq -r 'select(.status != "completed") | .error // .status' "${file}")
+  if [[ -n "${failure}" ]]; then die 1 "could not ${verb} ${instance}: ${failure}" 'correct that cause, then run this script again'; fi
 }
 
 # Exits if every instance that a node keeps was stopped on purpose. The Control Plane cannot update such a database.
@@ -83,7 +87,7 @@ change_instance_state() {
 require_no_stopped_node() {
   local database="$1" request_file="$2"
   local stopped instance
-  stopped=$(list_instances_to_keep_stopped "${database}")
+  stopped=$(list_instances_to_keep_stopped "${database}" "${request_file}")
   instance=$(jq_find_stopped_node -nr --arg stopped "${stopped}" \
     "${request_file}" "${SHARED_SCRATCH}/databases/${database}/database.json")
   if [[ -n "${instance}" ]]; then

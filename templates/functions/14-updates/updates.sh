@@ -87,7 +87,7 @@ record_pending_update() {
   local database="$1" kind="$2"
   local latest stopped cancelling=false
   latest=$(get_database_tasks "${database}" | jq -r 'map(.task_id) | max // ""') || die_database_unreadable "${database}"
-  stopped=$(list_instances_to_keep_stopped "${database}")
+  stopped=$(list_instances_to_keep_stopped "${database}" "${SHARED_SCRATCH}/databases/${database}/${kind}.json")
   if is_cancelling "${database}"; then cancelling=true; fi
   # shellcheck disable=SC2016  # jq variables
   edit_removal_state "${database}" --arg kind "${kind}" --arg after "${latest}" --argjson cancelling "${cancelling}" \
