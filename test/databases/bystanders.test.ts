@@ -68,8 +68,18 @@ test('a database that was left behind drops the lost host later, even without a 
   expect(cluster.commands.join()).toContain(`user delete instance-${lostInstance}`);
   expectExit(await run('re-add', '--apply', '--all', '--no-verification'), 0, 'dropping n2');
   expect(cluster.changes).toEqual([removal, update]);
+  expect(cluster.commands.join()).toContain(`del /instance_specs/db1/${lostInstance}`);
   expect(Object.keys(readRecord(cluster).hosts)).toEqual(['host-2']);
   expect(readRecord(cluster).lost_hosts).toBeUndefined();
+});
+
+test('a removal that has failed after it deleted the lost instance is sent again', async () => {
+  const { cluster, run } = await leaveDatabaseBehind();
+  cluster.database.spec.nodes.splice(1, 1);
+  cluster.database.instances.splice(1, 1);
+  cluster.database.state = 'failed';
+  expectExit(await run('re-add', '--apply', '--all', '--no-verification'), 0);
+  expect(cluster.changes).toEqual([removal, update]);
 });
 
 test('the lost instance is dropped before the replacement gets it, unless somebody has created it again', async () => {

@@ -59,6 +59,17 @@ omit_recorded_lost_hosts() {
     "${SHARED_SCRATCH}/databases/${database}/record.json"
 }
 
+# Deletes the specs of a database's instances and services on those of the given hosts that are no longer registered.
+# When an update drops such an instance, it looks up the host to release the ports in that spec, and so would fail.
+forget_ports_on_unregistered_hosts() {
+  local database="$1" hosts="$2"
+  local keys key
+  keys=$(jq_list_orphaned_specs -nr --arg hosts "${hosts}" "${SHARED_SCRATCH}/databases/${database}/database.json" - \
+    <<<"${HOST_RECORDS}")
+  # Change: etcdctl del <key root>/{instance_specs,service_instance_specs}/<instance> (bypasses the API, to let the update drop that instance)
+  for key in ${keys}; do run etcdctl_timed del "${KEY_ROOT}/${key}"; done
+}
+
 # Exits if an instance that was recorded as lost has a login again, unless --data-lost names its database. Somebody
 # else's update has then created that instance on the replacement machine, where it may have accepted writes.
 require_lost_instances_not_recreated() {

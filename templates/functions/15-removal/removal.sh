@@ -315,6 +315,8 @@ send_host_removal_update() {
   delete_old_data_set_aside_keys "${unrecorded}"
   # When: a node is dropped
   forget_subscriptions_of_lost_nodes "${database}" "${hosts}"
+  # Rarely: a lost host has left the cluster before this database could drop it
+  forget_ports_on_unregistered_hosts "${database}" "${hosts}"
   add_to_summary "Dropping: ${dropped//$'\n'/$'\n'Dropping: }"
   record_event dropping database="${database}" nodes="${nodes}"
   # Irreversible: POST ${RECOVERY_API}/v1/databases/${database}?remove_host=... (drops the nodes on the lost hosts)
