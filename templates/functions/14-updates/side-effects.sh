@@ -92,7 +92,7 @@ require_no_stopped_node() {
     "${request_file}" "${SHARED_SCRATCH}/databases/${database}/database.json")
   if [[ -n "${instance}" ]]; then
     die 78 "database ${database} cannot be updated, because ${instance} was stopped on purpose, and its node has no other instance" \
-      "send POST ${RECOVERY_API}/v1/databases/${database}/instances/${instance}/start-instance and run bash recover.sh. You can stop it again afterwards"
+      "send POST ${RECOVERY_API}/v1/databases/${database}/instances/${instance}/start-instance and run bash recover.sh. You can stop it again afterwards. If it was a replica, the commits that its lost primary made after the stop will be missing"
   fi
 }
 

@@ -23,8 +23,8 @@ has_lost_instances_in_databases() {
   is_true --arg host "${host}" 'any(.[].lost_hosts[]?; . == $host)' <<<"${records}"
 }
 
-# Exits if a database cannot drop a host that is known to have its disk. That host's instances may be the way out of the
-# database's problem, so the host stays in the cluster.
+# Exits unless every database can drop the host, or nothing shows that the host still has its disk. The instances on
+# such a disk may be the way out of a database's problem, so the host stays in the cluster.
 require_no_disk_to_leave_behind() {
   local host="$1"
   local sign

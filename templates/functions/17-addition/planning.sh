@@ -1,8 +1,8 @@
 # Plans how each database gets its replaced hosts back, and checks those plans before anything changes.
 
-# Plans the removal of the instances that have lost their data, but that their databases still list. The Control Plane
-# rebuilds such instances only after they have been removed. They were either on this host's old disk, or on a lost host
-# that has left the cluster before their database could drop it.
+# Exits unless it can tell which instances have lost their data, and plans their removal.
+# The Control Plane rebuilds such instances only after they have been removed. They were either on this host's old disk,
+# or on a lost host that has left the cluster before their database could drop it.
 # Sets REMOVALS to the databases to update, and DELETIONS to the databases that have no node left. A database that fails
 # its checks is in neither list, but in FAILED_JOBS.
 plan_lost_instance_removals() {

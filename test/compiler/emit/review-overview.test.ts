@@ -20,7 +20,7 @@ type Rule = readonly [change: RegExp, column: 'etcd' | 'hosts' | 'data', words: 
 const rules: readonly Rule[] = [
   [/^etcdctl (put|del) (--prefix )?plan-recovery/u, 'etcd', /own keys/u],
   [/\/patroni\//u, 'etcd', /leader key/u],
-  [/^etcdctl put <key root>/u, 'etcd', /internal keys/u],
+  [/^etcdctl (put|del) <key root>/u, 'etcd', /internal keys/u],
   [/^etcdctl user /u, 'etcd', /logins/u],
   [/^etcdctl member |\/v1\/(hosts|cluster\/join)/u, 'etcd', /members/u],
   [/^(etcd|etcdutl|etcdctl (snapshot|defrag|alarm)) /u, 'etcd', /snapshot/u],

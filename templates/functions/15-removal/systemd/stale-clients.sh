@@ -1,8 +1,8 @@
 # Finds the client hosts that may hang on their connection to a lost server. A client host's Control Plane keeps a
 # connection to every etcd member, without a keepalive, so a request to a server that has vanished never returns.
 
-# Exits if the Control Plane of a client host is running, but no longer reports to the cluster. Only the operator can
-# restart it. That takes seconds, whereas the host's databases would otherwise be left for later.
+# Exits unless the Control Plane of each client host is stopped, or reports to the cluster. Only the operator can
+# restart one that hangs. That takes seconds, whereas its databases would otherwise be left for later.
 require_no_hanging_clients() {
   local lost_hosts="$1"
   local up host
