@@ -70,11 +70,12 @@ export function dropSharedFunctions({ path, text }: ScriptText): ScriptText {
   const generated = getTextBeforeSharedFunctions(text);
   if (generated === text) return { path, text };
   // Both replacements preserve line numbers, so that ShellCheck's findings point to the right lines of the real script.
+  // The directive takes the place of the first line, because it covers the whole file only before the first command.
   return {
     path,
     text: generated
       .replace(arrayConstant, blankSimilarLines)
-      .replace(/^#$/mu, `# shellcheck disable=${wholeScriptChecks}`),
+      .replace(/^#!.*/u, `# shellcheck shell=bash disable=${wholeScriptChecks}`),
   };
 }
 

@@ -267,6 +267,7 @@ const replicatedInstance = describeObject({
   database: [text, 'Its database.'],
   scope: [text, 'Its node, as DATABASE:NODE.'],
   created_at: [text, 'When it was created, which tells it from one that was added again.'],
+  quarantine: [z.looseObject({}), 'The record of its quarantine, if it has one.'],
 });
 
 /** The first input of decide-hold.jq. */

@@ -20,6 +20,7 @@ probe_diverged_commits() {
   done
   # The record of the quarantine says where the new primary left its timeline. For an instance that left the primary's
   # history before that, the primary has to say where.
+  # shellcheck disable=SC2016  # a jq variable
   if is_true --argjson own "${own_timeline}" '.is_diverged or (.position and $own < .timeline)' <<<"${instance}"; then
     instance=$(add_fork_position "${instance}" "${own_timeline}")
   fi
