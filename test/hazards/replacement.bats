@@ -15,7 +15,7 @@ load ../scripts/case
   recover host-3 --yes --recovery-host host-1 --swarm-token-file /root/manager-token
   assert_equal "$(grep -c '|started|' "${WORLD}/state/members/old")" 3
   recovered host-1 'The recovery is finished'
-  assert_line --partial 'Dropped: the instance of app:n3 on host-3'
+  assert_line --partial 'Dropped: app:n3 on host-3'
   assert_equal "$(jq -c '[.instances[].host_id]' "${WORLD}/state/database/app.json")" '["host-1","host-2","host-3"]'
 }
 
@@ -29,11 +29,10 @@ load ../scripts/case
 }
 
 @test "on systemd, the operator is asked to restart a client host that hangs" {
-  compile_variant systemd-with-client systemd '.hosts += [{id: "host-4", addresses: ["192.168.104.4"], mode: "client", state: "alive"}]'
-  WORLD_INTACT=yes build_world systemd-with-client
+  WORLD_INTACT=yes build_world systemd
   lose_hosts host-3
   set_control_plane host-4 noquorum
   pass_time 60
-  refused_with 78 'the Control Plane of host-4 does not report' systemd-with-client/host-1/5-remove.sh:host-3 --quorum-intact
+  refused_with 78 'the Control Plane of host-4 does not report' systemd/host-1/5-remove.sh:host-3 --quorum-intact
   assert_fix 'on host-4, run: systemctl restart pgedge-control-plane'
 }

@@ -128,7 +128,7 @@ get_report_field() { sed -n "s/^$1: *//p" "$(here plan-recovery/rehearsal-report
 }
 
 @test "a site that has never downloaded a manifest gets the built-in default image" {
-  local default='ghcr.io/pgedge/pgedge-postgres:18.4-spock5.0.10-standard-1'
+  local default='ghcr.io/pgedge/pgedge-postgres:18.7-spock5.0.15-standard-1'
   WORLD_INTACT=yes build_world "${three}"
   set_state image hub:5000/cp:v1.0.0@sha256:1d
   applied "${rehearse}"

@@ -39,7 +39,7 @@ respond() {
     info) print_info ;;
     ps) list_containers ;;
     'inspect '*) inspect object "${WORDS[@]:1}" ;;
-    'cp '*) printf '\0%s\0' '"pgedge-postgres:18.4-spock5.0.10-standard-1"' ;; # the Control Plane's program
+    'cp '*) printf '\0%s\0' '"pgedge-postgres:18.7-spock5.0.15-standard-1"' ;; # the Control Plane's program
     'image inspect') inspect_image "${WORDS[2]}" ;;
     'secret inspect' | 'config inspect' | 'network inspect') require_object "${WORDS[0]}" "${WORDS[2]}" ;;
     'network ls') (cd "${STATE_DIR}/network" && printf '%s\n' bridge host none *) ;;
