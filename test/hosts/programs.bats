@@ -11,7 +11,8 @@ load case
     get_instance_credentials() { echo 'instance host 5432'; }
     has_any_address_changed() { false; }
     write_superuser_certificates() { :; }
-    SCRATCH='${BATS_TEST_TMPDIR}' PATH=\"${layer}/postgresql/16/bin:\${PATH}\"
+    list_configured_postgres_directories() { :; }
+    CONFIG_FILE=/nonexistent SCRATCH='${BATS_TEST_TMPDIR}' PATH=\"${layer}/postgresql/16/bin:\${PATH}\"
     dump_instance database instance name /dev/stdout"
   # shellcheck disable=SC2016  # for the inner shell
   run unshare --mount sh -c 'mount -t overlay -o "lowerdir=$0:/usr/lib" versions /usr/lib && bash "$1"' "${layer}" "${SCRIPT}"
