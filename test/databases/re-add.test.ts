@@ -103,7 +103,9 @@ test('a new node stays closed until it is verified, and its services wait for th
   expect(cluster.changes).toEqual([update, opening]);
 });
 
-test('only --open-node opens a node that fails its checks, and its rows are compared later', async () => {
+test('only --open-node opens a node that fails its checks, and its rows are compared later', {
+  tags: ['exhaustive'],
+}, async () => {
   const { cluster, reAdd, run, call, read } = await replaceHost2();
   cluster.postgres['db1-n1-689qacsi'] = { received: { n2: { lsn: 0 } } };
   const others = ['--skip-verification', 'db1', '--open-node', 'db1=n3'];

@@ -11,7 +11,9 @@ import { typeInDrill } from './terminal.ts';
 
 const three = getInventory('three-servers-two-lost');
 
-test('a restored backup is a recovery, and the verdict says what it has cost', async () => {
+test('a restored backup is a recovery, and the verdict says what it has cost', {
+  tags: ['exhaustive'],
+}, async () => {
   const output = await expectRecovery('before-the-incident', 'backup');
   expect(output).toMatch(/Lost:\n {2}- \d+ changes? that the Control Plane had acknowledged/u);
   expect(output).toContain('the old database instance on host-3');
@@ -32,7 +34,9 @@ test.each<readonly [string, string]>([
   },
 );
 
-test('a person who gives up an intact host, and then stops, is told both', async () => {
+test('a person who gives up an intact host, and then stops, is told both', {
+  tags: ['exhaustive'],
+}, async () => {
   const { status, output } = await typeInDrill(
     [three],
     [
@@ -71,16 +75,21 @@ test('a command works, or says that it is not simulated', async () => {
   expect(output).toMatch(/ran-42.*sudo -u is not part.*is-active docker is not part.*RUNBOOK/su);
 });
 
-test('a host that the operator retires is not missed, although a new machine was ready', {
-  tags: ['slow'],
-}, async () => {
-  const { output } = await typeInDrill(
-    [getInventory('systemd'), '--situation', 'destroyed'],
-    ['bash recover.sh --yes --fenced host-2,host-3 --retire host-2,host-3'],
-  );
-  expect(output).toContain('Verdict: the simulated cluster');
-  expect(output).not.toContain('is not back');
-});
+test(
+  'a host that the operator retires is not missed, although a new machine was ready',
+  { tags: ['exhaustive'] },
+  {
+    tags: ['slow'],
+  },
+  async () => {
+    const { output } = await typeInDrill(
+      [getInventory('systemd'), '--situation', 'destroyed'],
+      ['bash recover.sh --yes --fenced host-2,host-3 --retire host-2,host-3'],
+    );
+    expect(output).toContain('Verdict: the simulated cluster');
+    expect(output).not.toContain('is not back');
+  },
+);
 
 test('the start guard holds old servers back, and split brain is reported once it cannot', async () => {
   const { status, output } = await typeInDrill(

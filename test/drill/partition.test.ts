@@ -14,8 +14,11 @@ async function expectNewerInstanceToWin(example: string) {
   expect(output).toMatch(/Lost: nothing\nSet aside.*\n {2}- 1 committed row of app:n1, on host-1/u);
 }
 
-test('after a partition on Swarm, the instance with the newer commits wins', () =>
-  expectNewerInstanceToWin('before-the-incident'));
+test(
+  'after a partition on Swarm, the instance with the newer commits wins',
+  { tags: ['exhaustive'] },
+  () => expectNewerInstanceToWin('before-the-incident'),
+);
 
 test('after a partition on systemd, it wins too', { tags: ['exhaustive'] }, () =>
   expectNewerInstanceToWin('systemd'),

@@ -61,7 +61,9 @@ async function expectZoneRecovery([orchestrator, situation]: readonly [string, s
   expect(exitCode, stdout + stderr).toBe(0);
 }
 
-test('a lost zone with a client host is recovered', () => expectZoneRecovery(['swarm', 'return']));
+test('a lost zone with a client host is recovered', { tags: ['exhaustive'] }, () =>
+  expectZoneRecovery(['swarm', 'return']),
+);
 
 test.for([
   ['swarm', 'destroyed'],

@@ -27,6 +27,7 @@ back_up_during_alarm() {
   assert [ ! -e "$(here plan-recovery/backup)" ]
 }
 
+# bats test_tags=exhaustive
 @test "the backup of a healthy member is restored despite an alarm about another" {
   back_up_during_alarm
   recovered host-1 'Log in to host-2' "${fenced[@]}" --from /root/backup.tar

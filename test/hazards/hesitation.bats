@@ -110,6 +110,7 @@ world_with_replica() {
   assert_output --partial 'WARNING: host-3 is NOT OFF: a machine answers at 192.168.104.3'
 }
 
+# bats test_tags=exhaustive
 @test "with quorum, a host that only the inventory calls destroyed is not dropped along with another" {
   compile_variant two-replaced "${three}" '.hosts[2].state = "replaced"
     | .hosts += [{id: "host-4", addresses: ["192.168.104.4"], mode: "client", state: "replaced"}]'
@@ -123,6 +124,7 @@ world_with_replica() {
   refute_output --partial 'Dropped'
 }
 
+# bats test_tags=exhaustive
 @test "a withdrawn decision is saved even if the removal of another host stops" {
   compile_with_client
   build_world with-client
@@ -136,6 +138,7 @@ world_with_replica() {
   assert_line --regexp 'Unfinished: removing host-3, which must stay off .*; bringing host-4 back'
 }
 
+# bats test_tags=exhaustive
 @test "a client host that has come back is not given up again when it reboots" {
   compile_with_client
   build_world with-client
@@ -150,6 +153,7 @@ world_with_replica() {
   assert_line --index -1 --regexp 'bash recover.sh --replace host-3$'
 }
 
+# bats test_tags=exhaustive
 @test "the recovery host keeps its node while its disk may only be unmounted" {
   world_after "${reattach}"
   mv -- "$(here instances/db-1)" "${WORLD}/tmp/unmounted-disk"
@@ -162,6 +166,7 @@ world_with_replica() {
   assert_line --partial 'Dropped: app:n1 on host-1, app:n3 on host-3'
 }
 
+# bats test_tags=exhaustive
 @test "a host that is reattached after its node was dropped sets that data aside" {
   world_after "${start}"
   applied "${remove}" --also host-3
@@ -282,6 +287,7 @@ world_with_replica() {
   assert_output --partial 'Holding app:n1'
 }
 
+# bats test_tags=exhaustive
 @test "a Swarm that loses its leader again is revived before any removal" {
   world_before "${reattach}"
   switch_off host-2
@@ -301,6 +307,7 @@ world_with_replica() {
   assert_output $'  each of db1:n1, db2:n1 and 48 more  keeps running\n  each of db1:n2, db2:n2 and 48 more  is DROPPED'
 }
 
+# bats test_tags=exhaustive
 @test "the operator is told to power on a client host that is off, once quorum is back" {
   compile_with_client
   build_world with-client
@@ -312,6 +319,7 @@ world_with_replica() {
   refute_output --partial 'Power these'
 }
 
+# bats test_tags=exhaustive
 @test "a node that waits for an instance on a client host is promoted in the run that starts that host" {
   compile_with_client
   WORLD_INTACT=yes build_world with-client
@@ -354,6 +362,7 @@ world_with_replica() {
   assert_order 'ip rule add' 'swarm init' 'ip rule del'
 }
 
+# bats test_tags=exhaustive
 @test "a kernel that would drop every packet gets no rule" {
   local script='old-kernel/host-1/1-prepare.sh'
   compile_with_client old-kernel

@@ -93,6 +93,7 @@ in_run() {
   assert_output --partial 'Already done'
 }
 
+# bats test_tags=exhaustive
 @test "after a recovery, no script does harm without the record of steps" {
   local host
   local -a scripts

@@ -36,6 +36,7 @@ replace_server_that_was_set_up() {
   assert_equal "$(list_units host-3)" "${units}"
 }
 
+# bats test_tags=exhaustive
 @test "a server that never had timers gets none, but a reminder" {
   build_world "${three}"
   recovered host-1 'Log in to host-2' "${fenced[@]}" --replace host-3

@@ -25,6 +25,7 @@ partition_then_lose_quorum() {
   assert_primary host-2 '0 1 2 3 4'
 }
 
+# bats test_tags=exhaustive
 @test "an instance and a database that only the other side knew are reported" {
   with_replica "${three}" host-1 host-2
   partition_then_lose_quorum
@@ -177,6 +178,7 @@ start_old_cluster() {
   : >"${WORLD}/violations" # this test has started the second cluster itself
 }
 
+# bats test_tags=exhaustive
 @test "an old cluster that answers slowly, or not at all, blocks a promotion too" {
   start_old_cluster
   fault 'curl *192.168.104.[23]:2379/health*' slow 3

@@ -78,6 +78,7 @@ lose_regions() {
   refute_line --partial 'recover.sh --replace host-4'
 }
 
+# bats test_tags=exhaustive
 @test "replacing only the servers of lost regions leads to replacing their clients" {
   build_regions swarm host-4 host-2
   lose_regions

@@ -159,6 +159,7 @@ finish_after() {
   finish_after 9f58b60d reattach host-3
 }
 
+# bats test_tags=exhaustive
 @test "e8252dce stopped after phase 2 or 4: the current scripts finish the same recovery" {
   finish_after e8252dce restore host-1 host-2 host-3
   finish_after e8252dce start host-2 host-3
@@ -225,6 +226,7 @@ finish_after() {
   finish_after ce12268c reattach host-3
 }
 
+# bats test_tags=exhaustive
 @test "the timers of e8252dce keep taking backups after a recovery, until set-up.sh replaces them" {
   local installed='/usr/local/lib/plan-acme-host-1'
   WORLD_INTACT=yes build_world "${three}"

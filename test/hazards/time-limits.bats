@@ -97,6 +97,7 @@ stops_on_signal() {
   refused_with 64 'invalid value for --wait-factor' "${prepare}" --wait-factor 1.5
 }
 
+# bats test_tags=exhaustive
 @test "bundles that differ only in a deadline continue each other's recovery, on every host" {
   compile_variant patient "${three}" '.recovery.deadlines.etcd = 600'
   world_before "${rewrite}"

@@ -38,6 +38,7 @@ comes_back_after_losing_quorum() {
   comes_back_after_losing_quorum "${three}"
 }
 
+# bats test_tags=exhaustive
 @test "the same on systemd" { comes_back_after_losing_quorum systemd; }
 
 @test "a joining server's credentials are made synchronous before the join" {

@@ -20,6 +20,7 @@ play_on_terminal() {
   changes | sed -E 's/plan\.[A-Za-z0-9]{8}|[0-9a-f]{8,}|[0-9]{2,}|H4sI[A-Za-z0-9+/=]+/X/g' | sort
 }
 
+# bats test_tags=exhaustive
 @test "a recovery makes the same changes when every message and comment is reworded" {
   cp -a -- "${GENERATED}/${three}" "${GENERATED}/reworded"
   rm -- "${GENERATED}/reworded/SHA256SUMS"

@@ -93,6 +93,7 @@ evaluate_on_control_machine() (
   assert_equal "$(grep -oE '\b[a-z]+' <<<"${fields}" | sort)" "$(jq -r 'keys[]' <<<"${output}")"
 }
 
+# bats test_tags=exhaustive
 @test "a server's secrets are where secrets.md says, and its check notices one that others can read" {
   local holders
   WORLD_INTACT=yes build_world before-the-incident

@@ -73,6 +73,7 @@ open_five_servers() {
   assert_failure
 }
 
+# bats test_tags=exhaustive
 @test "the answers are the defaults of their own recovery, and of no later one" {
   WORLD_INTACT=yes build_world "${three}"
   in_world add_replica host-1 host-3
@@ -99,6 +100,7 @@ open_five_servers() {
   assert_output --regexp 'host-2 .*\[return\]'
 }
 
+# bats test_tags=exhaustive
 @test "a hold that was asked for outlasts an interruption before the member is stopped" {
   WORLD_INTACT=yes build_world "${three}"
   in_world add_replica host-1 host-2
@@ -108,6 +110,7 @@ open_five_servers() {
   assert_output --partial 'Holding app:n1'
 }
 
+# bats test_tags=exhaustive
 @test "a second survivor is sent to the host that has revived the Swarm, before and after it can read the mark" {
   open_five_servers five-on-swarm .
   assert_next host-2 'Next: Log in to host-1'
@@ -141,6 +144,7 @@ open_five_servers() {
 
 get_recorded_decisions() { cat -- "${WORLD}/state/keys/$(get_state current)/plan-recovery%incident"; }
 
+# bats test_tags=exhaustive
 @test "an option edits only the decisions about the hosts that it names, and each change is logged" {
   compile_variant four "${three}" '.hosts += [{id: "host-4", addresses: ["192.168.104.4"], mode: "server", state: "returning"}]'
   build_world four
@@ -255,6 +259,7 @@ get_recorded_decisions() { cat -- "${WORLD}/state/keys/$(get_state current)/plan
   assert_line --index -1 --partial 'systemctl restart docker'
 }
 
+# bats test_tags=exhaustive
 @test "a client host and a new machine get an answer before the recovery, even if every server has rebooted" {
   compile_variant before-with-client before-the-incident '.hosts += [{id: "host-4", addresses: ["192.168.104.4"], mode: "client"}]'
   WORLD_INTACT=yes build_world before-with-client

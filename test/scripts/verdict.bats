@@ -9,6 +9,7 @@ add_repair_note() {
   echo "rows may be missing (noted $1)" >>"$(here plan-recovery/repairs/app)"
 }
 
+# bats test_tags=exhaustive
 @test "a paused Patroni is at risk until it is resumed or accepted, and again if it is paused again" {
   local id
   world_after "${verify}"
@@ -43,6 +44,7 @@ add_repair_note() {
   undecided app
 }
 
+# bats test_tags=exhaustive
 @test "the recovery host exits with 3 for a decision, even if the next step is on another host" {
   build_world "${three}"
   add_repair_note 01:00
@@ -77,6 +79,7 @@ add_repair_note() {
   refute_output --partial 'until every Patroni has asked'
 }
 
+# bats test_tags=exhaustive
 @test "on systemd, the recovery host restarts once, so that Patroni asks for the members" {
   local script=systemd/host-1/8-verify.sh
   world_before "${script}"

@@ -138,6 +138,7 @@ load case
   recovered host-1 'The recovery is finished'
 }
 
+# bats test_tags=exhaustive
 @test "a database that cannot be verified does not keep new servers from joining" {
   build_world "${three}"
   fault '*psql *etcd_hosts*' fail '2 psql: error: connection timed out'

@@ -2,6 +2,7 @@
 # A plan whose target would get backups unencrypted, as earlier releases accepted.
 load case
 
+# bats test_tags=exhaustive
 @test "a backup that may not leave the host is saved there, and the script says so" {
   jq '.before = {rsync: "vault:acme/"}' "${GENERATED}/${three}/inventory.json" >"${BATS_TEST_TMPDIR}/inventory.json"
   (cd "${TEST_HOME}/.." && test/tools/node test/scripts/emit-stored.ts "${BATS_TEST_TMPDIR}/inventory.json" "${GENERATED}/withheld")

@@ -77,7 +77,9 @@ function setUp(directory: string): () => void {
   return () => writeFileSync(path, JSON.stringify(inventory));
 }
 
-test('a change is committed, reviewed as a diff of bundle.lock, and checked in CI', () => {
+test('a change is committed, reviewed as a diff of bundle.lock, and checked in CI', {
+  tags: ['exhaustive'],
+}, () => {
   const [keepInGit] = readCommands('review', 'Keep the inventory in git');
   const [commitChange, checkInCi, checkDaily] = readCommands('review', 'After a change');
   writeFileSync(join(place, '.gitconfig'), '[user]\nname = test\nemail = test@example.com\n');

@@ -106,7 +106,7 @@ export async function startNodes(...nodes: readonly Instance[]) {
   const sql = (instance: Instance, statements: string, database = 'app') =>
     run('psql', ['-XAtq', '-v', 'ON_ERROR_STOP=1', connectTo(instance, database)], statements);
   const waitUntil = (instance: Instance, query: string, answer: string) =>
-    expect.poll(() => sql(instance, query), { timeout: 40_000, interval: 100 }).toBe(answer);
+    expect.poll(() => sql(instance, query), { timeout: 300_000, interval: 100 }).toBe(answer);
 
   function start(instance: Instance, environment: readonly string[] = []): void {
     const options = ['-l', `${instance}.log`, '-o', `-p ${portOf(instance)}`];

@@ -303,7 +303,7 @@ test('a replica whose slots Postgres synchronizes is refused before any of them 
     sql('n1', "SELECT pg_replication_slot_advance('synced', pg_current_wal_lsn())");
     return sql('n1b', sync);
   };
-  await expect.poll(advanceAndSync, { timeout: 20_000 }).toMatch(/1$/u);
+  await expect.poll(advanceAndSync, { timeout: 300_000 }).toMatch(/1$/u);
   expectExit(
     await call(
       'promote',

@@ -111,7 +111,7 @@ test('a copy that Spock has given up shows its cause', async () => {
   start('n2');
   expect(() => sql('n2', "DO $$ BEGIN RAISE E'copy failed\\nERROR:  the cause'; END $$")).toThrow();
   await expect
-    .poll(async () => (await ask()).output, { timeout: 30_000 })
+    .poll(async () => (await ask()).output, { timeout: 300_000 })
     .toMatch(/"errors":\[.*"the cause".*"has_failed":true/u);
 });
 

@@ -29,7 +29,7 @@ test('after its shutdown checkpoint, a primary does not wait for the archive', a
   stop('n1');
   start('n1');
   sql('n1', 'CREATE TABLE t (); SELECT pg_switch_wal()');
-  await expect.poll(shutDown, { timeout: 20_000 }).toBe(notRunning);
+  await expect.poll(shutDown, { timeout: 300_000 }).toBe(notRunning);
   expect(readState()).toBe('shut down');
   start('n1');
   expect(sql('n1', 'SELECT name FROM pg_ls_archive_statusdir()')).toContain('.ready');

@@ -45,7 +45,9 @@ test('no script changes a row with --apply alone, and the printed ID does', asyn
   site.expectEqual('orders');
 });
 
-test('verification and an addition ask too, and a terminal can answer', async () => {
+test('verification and an addition ask too, and a terminal can answer', {
+  tags: ['exhaustive'],
+}, async () => {
   const site = await startSurvivors(orders);
   await site.loseN3();
   expectExit(await site.removeN3(), 0);

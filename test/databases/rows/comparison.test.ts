@@ -118,7 +118,9 @@ test('a table that is rewritten meanwhile is repaired by key', exhaustive, async
   expectEqual('orders', 'visits');
 });
 
-test('an interruption stops the repair on the server too, and rolls it back', async () => {
+test('an interruption stops the repair on the server too, and rolls it back', {
+  tags: ['exhaustive'],
+}, async () => {
   const { sql, commit, loseN3, lock, launch, removeN3, rowsOf } = await startSurvivors(
     `${orders}; CREATE TABLE visits (id int PRIMARY KEY)`,
   );
@@ -156,7 +158,7 @@ test('many differences take little memory, and few scans', exhaustive, async () 
   expect((await countRowsRead(site)) - read).toBeLessThan(400_000);
 });
 
-test('a missed purge is planned in time', async () => {
+test('a missed purge is planned in time', { tags: ['exhaustive'] }, async () => {
   const site = await startSurvivors(orders);
   fill(site, 20_000);
   await site.loseN3('DELETE FROM orders WHERE id <= 16000');

@@ -43,7 +43,9 @@ test('if the node that is ahead has discarded a commit, every table of either is
   expectExit(await verify(), 0, /db1 +ok/u);
 });
 
-test('a discard that an earlier comparison has left unsettled still counts', async () => {
+test('a discard that an earlier comparison has left unsettled still counts', {
+  tags: ['exhaustive'],
+}, async () => {
   const { discardChange, verify, loseN3, removeN3, rowsOf } = await startSurvivors(orders);
   await discardChange('n2', 'n1', 'INSERT', 'orders', 7);
   expectExit(await verify(), 0, /db1 +REPAIR/u);
@@ -107,7 +109,9 @@ withSpock.each(['n1', 'n2'] as const)(
   },
 );
 
-test('a question includes the tables that foreign keys tie to it, even if no missed commit wrote them', async () => {
+test('a question includes the tables that foreign keys tie to it, even if no missed commit wrote them', {
+  tags: ['exhaustive'],
+}, async () => {
   const { onlyOn, loseN3, removeN3, rowsOf } = await startSurvivors(
     `${users}; CREATE TABLE logins (user_id int REFERENCES users)`,
   );

@@ -34,7 +34,9 @@ async function repairDuring(site: Site, statement: string) {
   return repair('--approve', findProposal((await repair()).output));
 }
 
-test('rows that the complete node purges during a repair stay on the repaired node', async () => {
+test('rows that the complete node purges during a repair stay on the repaired node', {
+  tags: ['exhaustive'],
+}, async () => {
   const site = await startSurvivors(orders);
   await keepLocal(site, 'delete');
   const result = await repairDuring(site, 'DELETE FROM public.orders');
@@ -65,7 +67,7 @@ test('an approved insert does not allow the delete of a row that the repair has 
   expect(site.rowsOf('n2', 'orders')).toBe('(1,new) (9,paid)');
 });
 
-test('a closed copy keeps a row that its source has purged', async () => {
+test('a closed copy keeps a row that its source has purged', { tags: ['exhaustive'] }, async () => {
   const site = await startSurvivors('CREATE TABLE log (line text)');
   await site.rebuild('n2');
   site.markAsCopy('n2', 'closed');

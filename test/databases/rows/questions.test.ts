@@ -40,7 +40,9 @@ test('a table with an untested feature is a question, which shows its keys but l
   ).not.toContain('Hara');
 });
 
-test('a balance that is written just after the plan leads to a pause, and keeps its approval', async () => {
+test('a balance that is written just after the plan leads to a pause, and keeps its approval', {
+  tags: ['exhaustive'],
+}, async () => {
   const { commit, loseN3, removeN3, lock, expectEqual } = await startSurvivors(
     `CREATE TABLE accounts (id int PRIMARY KEY, balance int NOT NULL); ${declareDelta('accounts', 'balance')}`,
   );
@@ -59,7 +61,9 @@ test('a balance that is written just after the plan leads to a pause, and keeps 
   expectEqual('accounts');
 });
 
-test('a repair that would leave a row without its parent is a question', async () => {
+test('a repair that would leave a row without its parent is a question', {
+  tags: ['exhaustive'],
+}, async () => {
   const { commit, onlyOn, loseN3, removeN3, sql, rowsOf } = await startSurvivors(shop);
   await commit('n3', 'INSERT INTO orders VALUES (1)');
   await loseN3(

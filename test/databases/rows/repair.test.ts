@@ -89,7 +89,9 @@ test('columns of any type and collation are compared by their exact text, and re
   expectEqual('mixed');
 });
 
-test('the WAL names each missed delete, so older rows that only the lagging node has stay', async () => {
+test('the WAL names each missed delete, so older rows that only the lagging node has stay', {
+  tags: ['exhaustive'],
+}, async () => {
   const { sql, commit, onlyOn, loseN3, removeN3, verify, verifyWith, expectEqual } =
     await startSurvivors(`${orders}; CREATE TABLE invoices (id int PRIMARY KEY)`);
   await commit('n3', 'INSERT INTO orders SELECT generate_series(1, 3000)');
@@ -414,7 +416,9 @@ test.runIf(hasSpock)(
   },
 );
 
-test('no trigger fires, so none has its effect twice, and an undo refuses to lose a renamed column', async () => {
+test('no trigger fires, so none has its effect twice, and an undo refuses to lose a renamed column', {
+  tags: ['exhaustive'],
+}, async () => {
   const { loseN3, removeN3, repair, onlyOn, rowsOf, sql } = await startSurvivors(
     `CREATE TABLE balance (id int PRIMARY KEY, total int); CREATE TABLE payments (id int PRIMARY KEY, amount int);
     INSERT INTO balance VALUES (1, 0)`,
@@ -486,7 +490,9 @@ test("keys of an extension's type, or of a domain, are found without the search 
   expectEqual('users', 'moods');
 });
 
-test('a repair yields to an application that it would deadlock with', async () => {
+test('a repair yields to an application that it would deadlock with', {
+  tags: ['exhaustive'],
+}, async () => {
   const { commit, loseN3, removeN3, lock, expectEqual, readLog } = await startSurvivors(
     `${orders}; CREATE TABLE queue (id int PRIMARY KEY)`,
   );

@@ -52,7 +52,9 @@ test('an unused ID covers neither another row nor a later version of its row', a
   expect(site.rowsOf('n2', 'orders')).toBe('(2,paid)');
 });
 
-test('after --undo, the same plan needs a new ID, which the script offers', async () => {
+test('after --undo, the same plan needs a new ID, which the script offers', {
+  tags: ['exhaustive'],
+}, async () => {
   const site = await startSurvivors(orders);
   site.onlyOn('n1', 'INSERT INTO orders VALUES (1)');
   const id = findN1(await compare(site));
@@ -79,7 +81,9 @@ test('neither a dry run nor an interrupted repair uses an ID up', async () => {
   expectExit(await compare(site, id), 0, 'on n2 (1 delete)');
 });
 
-test('an open-ended choice for balances covers more updates, but no delete, and only once', async () => {
+test('an open-ended choice for balances covers more updates, but no delete, and only once', {
+  tags: ['exhaustive'],
+}, async () => {
   const site = await startSurvivors(accounts);
   site.onlyOn('n2', 'UPDATE accounts SET balance = 5 WHERE id = 1');
   const id = findChoice((await compare(site)).output, 'n1 is right: change n2 (1 update), and');
@@ -92,7 +96,9 @@ test('an open-ended choice for balances covers more updates, but no delete, and 
   expect(site.rowsOf('n2', 'accounts')).toBe('(1,9) (2,0)');
 });
 
-test('the first choice shows its rows, and covers more discarded inserts, but no delete', async () => {
+test('the first choice shows its rows, and covers more discarded inserts, but no delete', {
+  tags: ['exhaustive'],
+}, async () => {
   const site = await startSurvivors(`${orders}; INSERT INTO orders VALUES (9)`);
   const remove = (...options: string[]) => site.runScript('remove-host-3', '--apply', ...options);
   await site.loseN3('INSERT INTO orders VALUES (1)');
@@ -155,7 +161,9 @@ function addAsDb2({ cluster }: Site, other: Site): void {
       : toDb1(args);
 }
 
-test('two databases with identical plans each need their own approval', async () => {
+test('two databases with identical plans each need their own approval', {
+  tags: ['exhaustive'],
+}, async () => {
   const [first, second] = [await startSurvivors(orders), await startSurvivors(orders)];
   addAsDb2(first, second);
   const loss = { node: 'n2', origin: 'n1', after: Date.now() / 1000, before: 1e11 };
