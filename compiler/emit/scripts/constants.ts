@@ -75,6 +75,7 @@ export function getHostArrayConstants(
     SERVERS: listIds(servers),
     CLIENTS: listIds(hosts.filter(({ mode }) => mode === 'client')),
     DESTROYED_HOSTS: listIds(others.filter((host) => !hasDisk(host))).join(),
+    PLANNED_RETIREMENTS: listIds(others.filter(({ state }) => state === retired)).join(),
     REJOINING_HOSTS: listIds(
       others.filter(
         (host) => recovery.rejoin === 'guide' && host.mode === 'server' && hasDisk(host),

@@ -13,7 +13,7 @@ def ratio($total): if $total == 0 then "-" else "\(length)/\($total)" end;
 def is_fault: .status == "broken" or .status == "unknown";
 # Maps the status of a finding to the status of its database, the most severe first.
 def statuses: [["broken", "BROKEN"], ["unknown", "NOT VERIFIED"], ["excused", "NOT VERIFIED"], ["repair", "REPAIR"],
-  ["at risk", "AT RISK"], ["to do", "ok"]];
+  ["at risk", "AT RISK"], ["incomplete", "INCOMPLETE"], ["to do", "ok"]];
 
 add | . as $db | (.nodes | length) as $nodes | [.instances[]? | select(.state.is_primary)] as $primaries
 | def primary: .node as $node | first($primaries[] | select(.node == $node));

@@ -12,7 +12,8 @@ gather_database_facts() {
     return
   fi
   notes=$(get_local_warnings "${database}") || return
-  selection=$(jq_select_facts -nrc --arg notes "${notes}" <<<"${description} ${context}") || return
+  selection=$(jq_select_facts -nrc --arg notes "${notes}" --arg planned_retirements "${PLANNED_RETIREMENTS}" \
+    <<<"${description} ${context}") || return
   { read -r name && read -r saved_metadata && read -r facts; } <<<"${selection}"
   # --skip-verification applies only to the final verification, not to the check before a new node is opened to clients.
   if is_listed "${database}" "${OPTIONS['--skip-verification']:-}" && is_true '.run.purpose == "verdict"' <<<"${facts}"; then

@@ -257,9 +257,9 @@ def unfinished_work_rules: . as $db
     rule("no-backup"; "at risk"; .lacks_backup; "\(.name) has no backup yet"; "run bash recover.sh here")
       + {about: [.name]}),
   ((.removed_hosts - .postponed_hosts)[]
-    | rule("host-removed"; "to do"; true; "\(.) was removed"; "once it has joined again, run bash recover.sh here")),
+    | rule("host-removed"; "incomplete"; true; "\(.) was removed"; "once it has joined again, run bash recover.sh here")),
   (.postponed_hosts[]
-    | rule("host-postponed"; "to do"; true; "\(.) is waiting for its replicas or services"; "run bash recover.sh here"));
+    | rule("host-postponed"; "incomplete"; true; "\(.) is waiting for its replicas or services"; "run bash recover.sh here"));
 
 # Reports the replication slots that no subscriber uses.
 def unused_slot_rules($primaries): .node as $node | .spock.idle_slots[]?
