@@ -137,6 +137,61 @@ test('a replica that was stopped on purpose runs only for the update, and a prim
   ]);
 });
 
+test('a replica that was started for an update is stopped again if the API rejects that update', async () => {
+  const { cluster, remove } = await loseHost2();
+  const { instances, spec } = cluster.database;
+  const primary = instances.at(-1) ?? expect.fail();
+  const replica = { ...primary, id: 'db1-n3-b', host_id: 'host-1', postgres: {}, state: 'stopped' };
+  instances.push(replica);
+  spec.nodes.at(-1)?.host_ids.push('host-1');
+  cluster.tasks = [
+    { task_id: 'a', type: 'stop_instance', status: 'completed', instance_id: replica.id },
+  ];
+  cluster.overrides.set(update, [400, { message: 'invalid spec' }]);
+  expectExit(await remove(), 1, 'invalid spec');
+  expect(replica.state).toBe('stopped');
+  expect(cluster.changes).toContain(
+    `POST /v1/databases/db1/instances/${replica.id}/start-instance`,
+  );
+});
+
+test.for([
+  ['before', '01a00000-0000', []],
+  ['after', '01b00000-0000', ['plan-recovery/repairs/db1/db1-n2-b-stopped']],
+] as const)(
+  'a stopped replica that was started %s the loss of its primary',
+  async ([, startId, warnings]) => {
+    const { cluster, remove } = await loseHost2();
+    const { instances, spec } = cluster.database;
+    const lost = instances.find(({ id }) => id === lostInstance) ?? expect.fail();
+    const replica = { ...lost, id: 'db1-n2-b', host_id: 'host-1' };
+    instances.push(replica);
+    spec.nodes[1]?.host_ids.push('host-1');
+    const task = { status: 'completed', instance_id: replica.id };
+    cluster.tasks = [
+      { ...task, task_id: '01900000-0000', type: 'stop_instance' },
+      { ...task, task_id: startId, type: 'start_instance' },
+    ];
+    const status = { state: 'unreachable', updated_at: '2027-01-01T05:30:00+05:30' };
+    Object.assign(cluster.hosts.find(({ id }) => id === 'host-2') ?? expect.fail(), { status });
+    expectExit(await remove(), 0);
+    expect([...cluster.etcd.keys()].filter((key) => key.includes('/repairs/'))).toEqual(warnings);
+  },
+);
+
+test('the screen says that a database which is left for later loses its instances all the same', async () => {
+  const { call } = await loseHost2();
+  const announce = `announce_planned_effect() { echo "$*"; }; load_host_records; load_databases
+    FAILED_JOBS=db1; announce_databases_left_for_later host-2; echo "\${IRREVERSIBLE}"`;
+  expectExit(await call('remove-host-2', announce), 0, 'can never start again', 'locking out');
+});
+
+test('a lost host is not waited for on behalf of a database that has since been deleted', async () => {
+  const { cluster, run } = await leaveDatabaseBehind();
+  Object.assign(cluster.database, { state: 'deleted', instances: [] });
+  expectExit(await run('remove-host-2'), 0, 'Already done');
+});
+
 test('the subscriptions of a lost node are forgotten, so that no replica waits for their slots', async () => {
   const instance = (node_name: string, host_id: string) => ({
     attributes: { spec: { node_name, host_id } },

@@ -1,6 +1,6 @@
 // The constants that bash functions read. A script declares only those that it uses.
 
-import type { Host } from '../../cluster/hosts.ts';
+import { type Host, retired } from '../../cluster/hosts.ts';
 import {
   apiUrl,
   clientUrl,

@@ -83,10 +83,11 @@ get_database_tasks() {
   api_query "/v1/databases/${database}/tasks" -c '.tasks // [] | sort_by(.task_id)'
 }
 
-# Prints the instances that an operator has stopped through the API, and not started again.
+# Prints the instances that an operator has stopped through the API, and not started again. The optional second
+# argument is a task ID, or its beginning. That task and all later ones are then ignored.
 list_stopped_instances() {
-  local database="$1"
-  get_database_tasks "${database}" | jq_list_stopped_instances -nr
+  local database="$1" until="${2:-}"
+  get_database_tasks "${database}" | jq_list_stopped_instances -nr --arg until "${until}"
 }
 
 # Prints the JSON object in etcd that tracks the removal and re-adding of a database's lost hosts. If etcd has none,

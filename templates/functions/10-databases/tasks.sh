@@ -5,7 +5,7 @@ start_api_task() {
   local method="$1" path="$2" request_file="${3:-/dev/null}"
   local response_file="${SCRATCH}/task-response" status
   log_change "${method} ${RECOVERY_API}${path}"
-  : >"${response_file}"
+  : >"${response_file}" || return
   # The Control Plane validates a spec on every host before it responds, which can take five minutes.
   status=$(api_request 330 -X "${method}" \
     -o "${response_file}" -w '%{http_code}' -H 'Content-Type: application/json' \
@@ -194,12 +194,12 @@ speed_up_base_backup_checkpoint() {
   ask_instances 30 "${database}" postgres "${primaries}" result "${SQL_FINISH_CHECKPOINT}" >/dev/null
 }
 
-# Exits unless the Control Plane task from the last wait_for_task has succeeded. The API reports most errors only in the
-# task's result, and not in its response to the request.
+# Exits unless a Control Plane task has succeeded. The API reports most errors only in the task's result, and not in its
+# response to the request. Without a file, this checks the task of the last wait_for_task.
 require_completed_task() {
-  local description="$1"
+  local description="$1" task_file="${2:-${SCRATCH}/task.json}"
   local failure
-  failure=$(jq -r 'select(.status != "completed") | .error // .status' "${SCRATCH}/task.json")
+  failure=$(jq -r 'select(.status != "completed") | .error // .status' "${task_file}")
   if [[ -n "${failure}" ]]; then
     die 1 "${description} failed: ${failure}" 'run this script again to retry. If the error repeats, fix its cause first'
   fi

@@ -74,12 +74,11 @@ stop_instances_again() {
 # caller still needs the task of the update.
 run_instance_task() {
   local database="$1" instance="$2" verb="$3"
-  local file="${SCRATCH}/instance-task.json" task failure
+  local file="${SCRATCH}/instance-task.json" task
   task=$(start_api_task POST "/v1/databases/${database}/instances/${instance}/${verb}-instance")
   wait_for "${DEADLINE_TASK}" "the Control Plane to ${verb} ${instance}" "see GET /v1/databases/${database}/tasks/${task}" \
     finished probe_task "/v1/databases/${database}/tasks/${task}" "${file}"
-  failure=$(jq -r 'select(.status != "completed") | .error // .status' "${file}")
-  if [[ -n "${failure}" ]]; then die 1 "could not ${verb} ${instance}: ${failure}" 'correct that cause, then run this script again'; fi
+  require_completed_task "the ${verb} of ${instance}" "${file}"
 }
 
 # Exits if every instance that a node keeps was stopped on purpose. The Control Plane cannot update such a database.

@@ -40,7 +40,8 @@ send_database_update() {
     # Rarely: an instance was stopped on purpose
     start_stopped_instances "${database}"
     info "Sending the update of ${database}"
-    task=$(start_api_task POST "/v1/databases/${database}${query:+?${query}}" "${directory}/${kind}.json")
+    task=$(start_api_task POST "/v1/databases/${database}${query:+?${query}}" "${directory}/${kind}.json") \
+      || abandon_unsent_update "${database}" "$?"
     # shellcheck disable=SC2016  # jq variables
     edit_removal_state "${database}" --arg task "${task}" '.update.task = $task'
     get_control_plane_etcd_value "/database_specs/${database}" >"${directory}/stored.json"
@@ -52,6 +53,15 @@ send_database_update() {
   stop_instances_again "${database}"
   # shellcheck disable=SC2016  # jq variables
   edit_removal_state "${database}" --slurpfile task "${SCRATCH}/task.json" '.update.status = $task[0].status'
+}
+
+# Fails with the status of a request that has started no update. If the API has rejected the request, first stops the
+# instances that were started for it. Without an answer the update may be running, so the next run stops them instead.
+abandon_unsent_update() {
+  local database="$1" status="$2" rejected=70
+  # Rarely: an instance was stopped on purpose
+  if ((status == rejected)); then stop_instances_again "${database}"; fi
+  fail_with "${status}"
 }
 
 # Exits if a node in the update request is held, that is, blocked from promoting an instance. An update fails unless

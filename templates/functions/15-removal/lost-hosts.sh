@@ -13,14 +13,14 @@ list_lost_hosts_of_database() {
   jq_list_lost_hosts -nr --arg named "${named_hosts}" "${directory}"/{database,record}.json - <<<"${HOST_RECORDS}"
 }
 
-# Succeeds if a host has left the cluster, but some database has not dropped that host yet.
+# Succeeds if a host has left the cluster, but a database that still exists has not dropped that host yet.
 has_lost_instances_in_databases() {
   local host="$1"
   local records
   if is_registered "${host}"; then return 1; fi
-  records=$(get_keys_below plan-recovery/removed/) || abort
+  records=$(read_etcd_database_state) || abort
   # shellcheck disable=SC2016  # a jq variable
-  is_true --arg host "${host}" 'any(.[].lost_hosts[]?; . == $host)' <<<"${records}"
+  is_true --arg host "${host}" 'any(.removed[.instances[].database].lost_hosts[]?; . == $host)' <<<"${records}"
 }
 
 # Exits unless every database can drop the host, or nothing shows that the host still has its disk. The instances on
@@ -88,10 +88,17 @@ require_lost_instances_not_recreated() {
   done
 }
 
-# Tells the operator, for the confirmation prompt, which databases this run leaves as they are.
+# Tells the operator, for the confirmation prompt, which databases this run leaves as they are. If the run removes a
+# host, which is the optional argument, then their instances on that host can never return.
 announce_databases_left_for_later() {
-  local database
+  local host="${1:-}"
+  local database hosts
   for database in ${FAILED_JOBS:+${FAILED_JOBS//,/ }}; do
-    announce_planned_effect "${database}" left 'is left as it is for now, because of the error above'
+    announce_planned_effect "${database}" left 'is not updated for now, because of the error above'
+    hosts=$(list_lost_hosts_of_database "${database}" "${host}")
+    if is_listed "${host:-none}" "${hosts}"; then
+      announce_planned_effect "${database}" "locked-out:${host}" "loses what it has on ${host} all the same: those instances can never start again"
+      add_irreversible_effect "locking out the instances of ${database} on ${host}"
+    fi
   done
 }

@@ -104,6 +104,7 @@ plan_lost_host_removals() {
       DELETIONS+=("${database}")
     else
       require_support_for_host_removal "${database}"
+      select_outdated_survivors "${database}" "${hosts}"
       run_isolated require_removable_hosts "${database}" "${hosts}" "${missing}"
       if ! has_job_failed "${database}"; then REMOVALS+=("${database}"); fi
     fi

@@ -8,9 +8,9 @@ plan_database_restores() {
   requested=$(list_databases_to_restore) || die 75 'could not list the databases to restore' 'run this script again'
   for database in ${requested}; do
     if ! is_listed "${database}" "${OPTIONS[--database]:-${database}}"; then continue; fi
-    plan_database_restore "${database}"
+    run_isolated plan_database_restore "${database}"
     directory="${SHARED_SCRATCH}/databases/${database}"
-    if [[ -s "${directory}/creation.json" ]]; then DATABASES_TO_RESTORE+=("${database}"); fi
+    if ! has_job_failed "${database}" && [[ -s "${directory}/creation.json" ]]; then DATABASES_TO_RESTORE+=("${database}"); fi
   done
 }
 
