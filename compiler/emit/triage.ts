@@ -38,6 +38,7 @@ export function emitTriageAndMonitoring(plan: Plan, templates: Templates): reado
   const constants = {
     INVENTORY_DIGEST: plan.inventory,
     PLANNED_BACKUP: plan.recovery.snapshot.path ?? '',
+    DEADLINE_ETCD: '5', // only a server that has just shown a leader is asked
     DEADLINE_SWARM: '0', // report a Docker error instead of retrying
   };
   const library = templates.monitoringLibrary;

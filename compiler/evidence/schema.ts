@@ -3,6 +3,7 @@
 
 import * as z from 'zod';
 import { absolutePath, hostMode, id, line, type ValueOf, word } from '../cluster/hosts.ts';
+import { databaseNodeSchema } from '../plan/recovery-state.ts';
 
 /** A time in UTC, to the second. */
 const time = line.regex(/^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ$/u);
@@ -190,6 +191,8 @@ export const evidenceObject = z.strictObject({
   ),
   /** The database nodes that a recovery keeps read-only, as DATABASE:NODE. */
   holds: z.array(line).optional(),
+  /** The table of database nodes. Without etcd, it has only those with an instance on this host. */
+  nodes: z.array(databaseNodeSchema).optional(),
   findings: z.array(findingObject),
   /** The names of the queries that timed out while triage.sh was collecting facts. */
   unanswered: z.array(word),

@@ -54,7 +54,18 @@ export type Finding =
       readonly instance: string;
       readonly instanceHost: string;
       readonly node?: string;
+      /** The instances that the promotion leaves out. */
+      readonly without?: readonly string[];
     }
+  /** The state in which a script has seen a node, `age` seconds before it logged that. */
+  | {
+      readonly kind: 'sighting';
+      readonly node: string;
+      readonly state: string;
+      readonly age: number;
+    }
+  /** Commits or data of an instance that its node goes on without. */
+  | { readonly kind: 'left-out'; readonly instance: string; readonly text: string }
   | { readonly kind: 'promotion'; readonly instance: string; readonly node: string }
   | { readonly kind: 'removal'; readonly database: string; readonly targets: readonly string[] }
   | { readonly kind: 'dropped'; readonly target: string }

@@ -2,6 +2,7 @@
 // post-mortem. Logs of every release must stay readable, so never remove an event or a field.
 
 import * as z from 'zod';
+import { pluralize } from '../text/pluralize.ts';
 import type { Finding } from './entry.ts';
 
 const text = z.string();
@@ -25,6 +26,10 @@ export const eventSchema = z.discriminatedUnion('event', [
   event('split-brain', { hosts: list }),
   event('promoting', { node: text, instance: text, host: text, without: list }),
   event('promoted', { node: text, instance: text }),
+  event('node', { node: text, state: text, age: count.optional() }),
+  event('own-commits', { instance: text, commits: count }),
+  event('set-aside', { instance: text, path: text }),
+  event('outdated', { instance: text }),
   event('dropping', { database: text, nodes: list }),
   event('dropped', { database: text, nodes: list }),
   event('deleting', { database: text }),
@@ -71,7 +76,13 @@ export function extractFactsFromEvent(event: LogEvent): readonly Finding[] {
       return event.hosts.map((host) => ({ kind: 'split-brain', text: host }));
     case 'promoting':
       return [
-        { kind: 'candidate', node: event.node, instance: event.instance, instanceHost: event.host },
+        {
+          kind: 'candidate',
+          node: event.node,
+          instance: event.instance,
+          instanceHost: event.host,
+          without: event.without,
+        },
         ...event.without.map(
           (other): Finding => ({
             kind: 'loss',
@@ -81,6 +92,23 @@ export function extractFactsFromEvent(event: LogEvent): readonly Finding[] {
       ];
     case 'promoted':
       return [{ kind: 'promotion', node: event.node, instance: event.instance }];
+    case 'node':
+      return [{ kind: 'sighting', node: event.node, state: event.state, age: event.age ?? 0 }];
+    case 'own-commits':
+      return describeLoss(
+        event.instance,
+        `${pluralize(event.commits, 'commit')} that only ${event.instance} had`,
+      );
+    case 'outdated':
+      return describeLoss(event.instance, `every commit since ${event.instance} was stopped`);
+    case 'set-aside':
+      return [
+        {
+          kind: 'left-out',
+          instance: event.instance,
+          text: `Set the data of ${event.instance} aside, in ${event.path}`,
+        },
+      ];
     case 'dropping':
       return [{ kind: 'removal', database: event.database, targets: qualifyNodes(event) }];
     case 'dropped':
@@ -114,6 +142,13 @@ export function extractFactsFromEvent(event: LogEvent): readonly Finding[] {
         { kind: 'database', database: event.database, status: event.status, work: event.work },
       ];
   }
+}
+
+function describeLoss(instance: string, text: string): readonly Finding[] {
+  return [
+    { kind: 'loss', text },
+    { kind: 'left-out', instance, text: `The node has gone on without ${text}` },
+  ];
 }
 
 /** Returns each node's name in the form DATABASE:NODE. */

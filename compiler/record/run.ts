@@ -52,6 +52,8 @@ export function describeFailure(status: number | null, detail: string | undefine
   return `interrupted${detail ? ` in the step "${detail}"` : ''}: the log shows no exit, so the script was killed, lost power or is still running`;
 }
 
+export const isRemoval = (run: Run): boolean => getScriptAction(run).startsWith('remove:');
+
 /** Returns the kind of script that ran, and any host that it acted on, such as `prepare` or `remove:host-2`. */
 export function getScriptAction({ script, host }: Pick<Run, 'script' | 'host'>): string {
   const earlier = parseOldScriptName(script, [host]);

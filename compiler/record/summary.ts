@@ -2,28 +2,23 @@
 
 import { compareText } from '../text/characters.ts';
 import { pluralize } from '../text/pluralize.ts';
-import type { Fact } from './entry.ts';
-import { getScriptAction, type Run } from './run.ts';
-
-interface Milestone {
-  readonly time: string;
-  readonly host: string;
-  readonly kind:
-    | 'quorum'
-    | 'decision'
-    | 'promotion'
-    | 'drop'
-    | 'repair'
-    | 'rollback'
-    | 'split-brain';
-  readonly text: string;
-}
+import { listDroppedNodesAndDatabases } from './drops.ts';
+import {
+  attribute,
+  createMilestone,
+  getEnd,
+  type Milestone,
+  type PlacedFact,
+} from './milestone.ts';
+import { listLeftOutData, listNodeHistories, type NodeHistory } from './nodes.ts';
+import { getScriptAction, isRemoval, type Run } from './run.ts';
 
 export interface Summary {
   readonly plan: string;
   readonly incident: number;
   readonly began: string;
   readonly events: readonly Milestone[];
+  readonly nodes: readonly NodeHistory[];
   readonly verdict: {
     /** Whether the last verification of the cluster passed. False if there was none. */
     readonly isVerified: boolean;
@@ -37,12 +32,6 @@ export interface Summary {
     }[];
   };
 }
-
-/**
- * A logged fact, with its time in UTC. `origin` is the script run that logged the fact. It is undefined for the
- * decisions that recover.sh itself logs.
- */
-export type PlacedFact = Fact & { readonly origin: Run | undefined };
 
 /** Summarizes each recovery. The runs and the facts must both be sorted by time. */
 export function summarizeRecoveries(
@@ -64,6 +53,7 @@ export function summarizeRecoveries(
       ...listSplitBrains(own),
       ...listPromotionsAndRepairs(own),
       ...listUnfinishedChanges(own),
+      ...listLeftOutData(own),
       ...listDroppedNodesAndDatabases(group, own),
       ...group
         .filter((run) => isRollback(run) && run.status === 0)
@@ -71,33 +61,25 @@ export function summarizeRecoveries(
           createMilestone('rollback', getEnd(run), 'The recovery was rolled back on this host'),
         ),
     ].sort((a, b) => compareText(a.time, b.time));
-    return { plan, incident, began, events, verdict: summarizeLastVerification(group, own) };
+    const verdict = summarizeLastVerification(group, own);
+    return { plan, incident, began, events, nodes: listNodeHistories(own, events), verdict };
   });
 }
 
 const isPhaseOne = (run: Run) => getScriptAction(run) === 'prepare';
 const isRollback = (run: Run) => getScriptAction(run) === 'undo';
-const isRemoval = (run: Run) => getScriptAction(run).startsWith('remove:');
-const getEnd = ({ host, began, ended }: Run) => ({ host, time: ended ?? began });
-
-function createMilestone(
-  kind: Milestone['kind'],
-  { time, host }: Pick<Milestone, 'time' | 'host'>,
-  text: string,
-): Milestone {
-  return { time, host, kind, text };
-}
 
 /**
- * Groups the script runs by recovery. A new group starts when phase 1 runs for a different recovery. Other scripts
- * cannot start a group, because they do not always log which recovery they belong to.
+ * Groups the script runs by recovery. A recovery begins with phase 1 or, if quorum has held, with a removal. Other
+ * scripts cannot start a group, because they do not always log which recovery they belong to.
  */
 function groupRunsByRecovery(runs: readonly Run[]): readonly (readonly [Run, ...Run[]])[] {
+  const canBegin = (run: Run) => isPhaseOne(run) || isRemoval(run);
   const groups: [Run, ...Run[]][] = [];
   for (const run of runs) {
     const current = groups.at(-1);
-    const first = current?.find(isPhaseOne) ?? run;
-    const isNew = isPhaseOne(run) && (first.plan !== run.plan || first.incident !== run.incident);
+    const first = current?.find(canBegin) ?? run;
+    const isNew = canBegin(run) && (first.plan !== run.plan || first.incident !== run.incident);
     if (current === undefined || isNew) groups.push([run]);
     else current.push(run);
   }
@@ -149,7 +131,8 @@ function listOperatorDecisions(
       if (!Object.hasOwn(options, word)) return [];
       const value = (words[index + 1] ?? '').split(',').filter(Boolean).join(', ');
       const at = { host: run.host, time: run.began };
-      return createMilestone('decision', at, `The operator decided to ${options[word]} ${value}`);
+      const text = `The operator decided to ${options[word]} ${value}`;
+      return { ...createMilestone('decision', at, text), ...(run.user && { user: run.user }) };
     });
   });
   const fenced = facts.flatMap((fact) =>
@@ -197,23 +180,18 @@ function listHostDecisions(
 }
 
 function listPromotionsAndRepairs(facts: readonly PlacedFact[]): readonly Milestone[] {
-  const hosts = new Map(
-    facts.flatMap((fact) =>
-      fact.kind === 'candidate' ? [[fact.instance, fact.instanceHost]] : [],
-    ),
-  );
+  const candidates = facts.filter((fact) => fact.kind === 'candidate');
   const promotions = facts.filter((fact) => fact.kind === 'promotion');
   return facts.flatMap((fact) => {
     if (fact.kind === 'repair') return createMilestone('repair', fact, fact.text);
     if (fact.kind !== 'promotion') return [];
     // A run that continues an interrupted promotion logs it again, so list each instance only once.
     if (promotions.find(({ instance }) => instance === fact.instance) !== fact) return [];
-    const where = hosts.has(fact.instance) ? ` on ${hosts.get(fact.instance)}` : '';
-    return createMilestone(
-      'promotion',
-      fact,
-      `Promoted ${fact.instance}${where} to primary of ${fact.node}`,
-    );
+    const choice = candidates.findLast(({ instance }) => instance === fact.instance);
+    const where = choice === undefined ? '' : ` on ${choice.instanceHost}`;
+    const leftOut = choice?.without?.join(', ') ?? '';
+    const text = `Promoted ${fact.instance}${where} to primary of ${fact.node}${leftOut && `, without any commit that only ${leftOut} had`}`;
+    return attribute(createMilestone('promotion', fact, text), fact.node, (choice ?? fact).origin);
   });
 }
 
@@ -250,49 +228,9 @@ function listUnfinishedChanges(facts: readonly PlacedFact[]): readonly Milestone
       (each) => each.kind === 'promotion' && each.instance === fact.instance,
     );
     const text = `Possibly promoted, by a run that did not see the result: ${fact.instance} on ${fact.instanceHost} to primary of ${fact.node}`;
-    return hasEnded ? [] : createMilestone('promotion', fact, text);
-  });
-}
-
-/**
- * Lists the dropped nodes and databases. A drop counts even if only its start was logged, because the Control Plane
- * finishes it even if the script dies.
- */
-function listDroppedNodesAndDatabases(
-  runs: readonly Run[],
-  facts: readonly PlacedFact[],
-): readonly Milestone[] {
-  const removals = facts.filter((fact) => fact.kind === 'removal');
-  const logged = facts.filter((fact) => fact.kind === 'dropped');
-  const targets = new Set([
-    ...removals.flatMap(({ targets }) => targets),
-    ...logged.map(({ target }) => target),
-  ]);
-  return [...targets].flatMap((target) => {
-    const subject = target.includes(':')
-      ? `node ${target}, with any rows that only it had`
-      : `database ${target}, which had no node left`;
-    const certain = logged.filter((fact) => fact.target === target);
-    if (certain.length > 0)
-      return certain.map((fact) => createMilestone('drop', fact, `Dropped ${subject}`));
-    const last = removals.filter((fact) => fact.targets.includes(target)).at(-1);
-    if (last?.origin === undefined) return [];
-    const { origin } = last;
-    // The drop counts as done if the same removal script later succeeded. But if a later run planned another removal
-    // from this database, its success says nothing about this drop. Then only the original run is considered.
-    const isReplaced = removals
-      .slice(removals.indexOf(last) + 1)
-      .some(({ database }) => database === last.database);
-    const attempts =
-      isRemoval(origin) && !isReplaced
-        ? runs
-            .slice(runs.indexOf(origin))
-            .filter((run) => getScriptAction(run) === getScriptAction(origin))
-        : [origin];
-    const finished = attempts.find(({ status }) => status === 0);
-    return finished === undefined
-      ? createMilestone('drop', last, `Possibly dropped, by a run that did not finish: ${subject}`)
-      : createMilestone('drop', getEnd(finished), `Dropped ${subject}`);
+    return hasEnded
+      ? []
+      : attribute(createMilestone('promotion', fact, text), fact.node, fact.origin);
   });
 }
 

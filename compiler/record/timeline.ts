@@ -3,6 +3,8 @@
 import { compareText } from '../text/characters.ts';
 import { pluralize } from '../text/pluralize.ts';
 import type { Entry } from './entry.ts';
+import { describeMilestone } from './milestone.ts';
+import { describeNodeHistory, type NodeHistory } from './nodes.ts';
 import { describeFailure, describeStatus, getScriptAction, type Run } from './run.ts';
 import { type Summary, summarizeRecoveries } from './summary.ts';
 
@@ -195,7 +197,7 @@ export function formatTimeline({
 }
 
 function formatRecoverySummary(
-  { plan, incident, began, events, verdict }: Summary,
+  { plan, incident, began, events, nodes, verdict }: Summary,
   isOneOfMany: boolean,
 ) {
   const hasQuorum = events.some(({ kind }) => kind === 'quorum');
@@ -211,9 +213,7 @@ function formatRecoverySummary(
     `## Summary${isOneOfMany ? ` of plan ${escapeTableCell(plan)}, incident ${incident}` : ''}`,
     '',
     `- ${began}: The first script began`,
-    ...events.map(
-      ({ time, host, text }) => `- ${time} on ${escapeTableCell(host)}: ${escapeTableCell(text)}`,
-    ),
+    ...events.map((event) => `- ${escapeTableCell(describeMilestone(event))}`),
     ...(missing.length === 0 ? [] : [`- These logs show ${missing.join(', ')}`]),
     '',
     `**Verdict:** ${escapeTableCell(verdict.text)}`,
@@ -223,6 +223,31 @@ function formatRecoverySummary(
       return escapeTableCell(`- Database ${database} at ${time}: ${status}${left}`);
     }),
     ...(verdict.databases.length === 0 ? [] : ['']),
+    ...(nodes.length === 0
+      ? []
+      : [
+          '### Database nodes',
+          '',
+          ...nodes.flatMap((node) => formatNodeHistory(node, verdict)),
+          '',
+        ]),
+  ];
+}
+
+/** Lists what has happened to a node, and which findings of its database nobody has accepted. */
+function formatNodeHistory(history: NodeHistory, { databases }: Summary['verdict']) {
+  const [id] = history.node.split(':');
+  const verdict = databases.find(({ database }) => database === id);
+  const open = verdict?.work.filter((text) => !text.startsWith('accepted: ')).join('; ');
+  const sentences = [
+    ...describeNodeHistory(history),
+    open === undefined
+      ? `Database ${id} has no verdict in these logs`
+      : `Still open in ${id}: ${open || 'nothing'}`,
+  ];
+  return [
+    `- ${escapeTableCell(history.node)}`,
+    ...sentences.map((text) => `  - ${escapeTableCell(text)}`),
   ];
 }
 

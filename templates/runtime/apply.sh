@@ -14,6 +14,7 @@ main() {
   fi
   if [[ -n "${OPTIONS[--fenced]:-}" ]]; then record_event fenced hosts="${OPTIONS[--fenced]}"; fi
   move_log_to_disk "$*"
+  add_to_summary applying
   record_new_addresses
   apply
   if is_step_of_another_script; then return 0; fi
@@ -54,7 +55,7 @@ show_steps() {
   print_dry_run_detail 'Preflight checks passed. With --apply, this script will:'
   apply
   if [[ -n "${IRREVERSIBLE}" ]]; then print_dry_run_detail "Cannot be undone: ${IRREVERSIBLE}"; fi
-  add_to_summary "Irreversible: ${IRREVERSIBLE}"
+  add_to_summary irreversible text="${IRREVERSIBLE}"
 }
 
 print_title() {
@@ -71,10 +72,10 @@ print_title() {
 print_review_section_title() {
   local last
   if ! is_run_by_recover_sh; then return 0; fi
-  last=$(sed -n 's/^Part: //p' /dev/fd/8 2>/dev/null | tail -n 1) || last=''
-  if [[ "${last}" == "${PART}" ]]; then return 0; fi
+  last=$(grep -s '^{"kind":"part"' /dev/fd/8 | tail -n 1) || last=''
+  if [[ "${last}" == *":\"${PART}\"}" ]]; then return 0; fi
   print_line "Part: ${PART}"
-  add_to_summary "Part: ${PART}"
+  add_to_summary part text="${PART}"
 }
 
 is_dry_run() { [[ -z "${OPTIONS[--apply]:-}" ]]; }

@@ -1,5 +1,5 @@
-# Formats triage's JSON report for the terminal: the state of quorum, the findings from worst to best, and the next
-# command.
+# Formats triage's JSON report for the terminal: the state of quorum, the findings from worst to best, the table
+# of database nodes in $table, and the next command.
 
 # Warns that a recovery may already have begun on another server. The sign is a server that is up while its
 # etcd is not listening, which is how phase 1 leaves it.
@@ -23,4 +23,5 @@ def next_command:
 (({problem: "ERROR  ", unknown: "UNKNOWN", note: "NOTE   ", ok: "OK     "} | to_entries[]) as $level
   | .findings[] | select(.level == $level.key)
   | "\($level.value)  \(.what)", "         Fix: \(.remedy | values)", "           \(.commands[]?)"),
+($table | select(. != "")),
 (select(.verdict.state == "lost") | warn_of_begun_recovery, next_command)

@@ -77,10 +77,7 @@ test('a command works, or says that it is not simulated', async () => {
 
 test(
   'a host that the operator retires is not missed, although a new machine was ready',
-  { tags: ['exhaustive'] },
-  {
-    tags: ['slow'],
-  },
+  { tags: ['slow', 'exhaustive'] },
   async () => {
     const { output } = await typeInDrill(
       [getInventory('systemd'), '--situation', 'destroyed'],

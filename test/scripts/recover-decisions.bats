@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# What recover.sh decides, given what it has observed. `decide` runs without a world, and cannot run any program.
+# What recover.sh decides, given what it has observed. `decide` runs without a world, and with no program but jq.
 bats_require_minimum_version 1.5.0
 bats_load_library bats-support
 bats_load_library bats-assert
@@ -9,9 +9,12 @@ bats_load_library bats-assert
 assert_decisions() {
   local program
   program=$(sed '1,/^fi$/d; $d' "${GENERATED}/$1/recover.sh") # without the preamble and the call of main
-  declare -f print_decision check_rows >"${BATS_TEST_TMPDIR}/decide.sh"
-  printf '%s\ncheck_rows\n' "${program}" >>"${BATS_TEST_TMPDIR}/decide.sh"
-  run bash "${BATS_TEST_TMPDIR}/decide.sh"
+  declare -f print_decision check_rows etcd_has >"${BATS_TEST_TMPDIR}/decide.sh"
+  # shellcheck disable=SC2016  # for that script
+  printf '%s\nPATH="$1"\ncheck_rows\n' "${program}" >>"${BATS_TEST_TMPDIR}/decide.sh"
+  mkdir "${BATS_TEST_TMPDIR}/bin"
+  ln -s -- "$(type -P jq)" "${BATS_TEST_TMPDIR}/bin/jq"
+  run bash "${BATS_TEST_TMPDIR}/decide.sh" "${BATS_TEST_TMPDIR}/bin"
   assert_output ''
   assert_success
 }
@@ -19,18 +22,27 @@ assert_decisions() {
 check_rows() {
   local host last observations expected actual
   while IFS='|' read -r host last observations expected; do
-    actual=$(print_decision "${host// /}" "${last// /}" "${observations}" 2>&1)
+    actual=$(print_decision "${host// /}" "${last// /}" "${observations}" 2>&1) || true
     if [[ "${actual}" != "${expected# }" ]]; then echo "${host}|${last}|${observations}|${expected}, but got: ${actual}"; fi
   done
 }
 
-# shellcheck disable=SC2034,SC2123  # the variables are those of recover.sh
+# etcd_has retired|quarantine HOST, etcd_has restore DATABASE, or etcd_has instances-to-add.
+etcd_has() {
+  case "$1" in
+    quarantine) RECORDS="${RECORDS%\}},\"quarantine\":[{\"host\":\"$2\"}]}" ;;
+    instances-to-add) RECORDS="${RECORDS%\}},\"removed\":{\"app\":{\"copied\":[\"n1\"]}}}" ;;
+    *) RECORDS="${RECORDS%\}},\"$1\":{\"$2\":\"yes\"}}" ;;
+  esac
+}
+
+# shellcheck disable=SC2034  # the variables are those of recover.sh
 print_decision() {
-  local last="$2" observations="$3" script role host target
-  PATH='/nonexistent' HOST="$1" REGISTERED_HOSTS="${HOSTS[*]}" JOINED_HOSTS="${SERVERS[*]}" RETIRED_HOSTS='' UNRESTORED=''
-  HAS_CREDENTIALS='yes' LACKS_INSTANCES='no' FINISHED_PHASES='' DOWN_HOSTS='' NEEDS_FORCE_NEW_CLUSTER='no' WAITING_CLIENTS=''
-  CLIENTS_WITHOUT_OLD_DATA='' RECORDS='{}' IS_ANNOUNCED='yes' IS_API_DOWN='no' INCIDENT='open' REQUESTS=''
-  CREDENTIAL_DAMAGE='' IS_ETCD_UNREAD='no' IS_JOIN_UNFINISHED='no' HELD_SCOPES='' SERVERS_TO_SET_UP=''
+  local last="$2" observations="$3" script role host target left
+  declare -gA FORMER_ADDRESS_OF=()
+  forget_cluster_state
+  HOST="$1" REGISTERED_HOSTS="${HOSTS[*]}" JOINED_HOSTS="${SERVERS[*]}" HAS_CREDENTIALS='yes' IS_ANNOUNCED='yes' IS_API_DOWN='no'
+  INCIDENT='open' RECORDS='{"recovery":"id","instances":[{"database":"app"}],"restore":{}}'
   choose_recovery_host_and_scripts
   while [[ -n "${last}" && "${last}" != "${role:-}" && "${last}" != "${role:-}:${target:-}" ]]; do
     read -r _ role _ target _ <<<"${SCRIPTS[POSITION++]}"
@@ -40,7 +52,8 @@ print_decision() {
   decide
   read -r script _ host target _ <<<"${ROW}"
   if [[ "${target}" == "${host}" ]]; then target=''; fi
-  echo "${ACTION}${script:+ ${script%.sh}}${target:+ ${target}}${LEFT[*]:+: ${LEFT[*]}}"
+  left="${LEFT//[\[\]\"]/}"
+  echo "${ACTION}${script:+ ${script%.sh}}${target:+ ${target}}${left:+: ${left}}"
 }
 
 # bats test_tags=quick
@@ -48,7 +61,7 @@ print_decision() {
   assert_decisions three-servers-two-lost <<'ROWS'
 host-1 |          | REGISTERED_HOSTS=                       | run host-1/1-prepare
 host-1 | prepare  | REGISTERED_HOSTS= LAST_APPLIED=x        | run host-1/2-restore
-host-1 |          | FINISHED_PHASES=prepare,restore,rewrite | skip host-1/1-prepare
+host-1 |          | FINISHED_PHASES=prepare,restore,rewrite | run host-1/4-start
 host-1 | rewrite  | FINISHED_PHASES=prepare,restore,rewrite | run host-1/4-start
 host-1 | start    | JOINED_HOSTS=host-1 LAST_APPLIED=x      | hand-over host-2/6-reattach
 host-1 | start    | JOINED_HOSTS=host-1                     | hand-over host-2/6-reattach
@@ -65,7 +78,7 @@ host-3 | reattach:host-3 | INCIDENT='verified host-1'              | hand-over h
 host-1 | start    |                                         | run host-1/8-verify
 host-1 | verify   |                                         | finished
 host-1 | verify   | REGISTERED_HOSTS=                       | inconclusive
-host-1 | verify   | UNRESTORED='?'                          | inconclusive
+host-1 | verify   | RECORDS=                                | inconclusive
 ROWS
 }
 
@@ -80,17 +93,17 @@ host-1 | start   | OPTIONS[--replace]=host-3 JOINED_HOSTS=host-1 REQUESTS=x  | r
 host-1 | start   | OPTIONS[--yes]=yes LOST_HOST_ACTION_OF[host-3]=replace DOWN_HOSTS=host-3 | hand-over host-1/5-remove host-3
 host-1 | start   | OPTIONS=([--yes]=yes [--replace]=host-2) LOST_HOST_ACTION_OF[host-3]=retire DOWN_HOSTS=host-3 | hand-over host-1/5-remove host-2
 host-1 | start   | OPTIONS=([--yes]=yes [--replace]=host-2 [--also]=host-3) DOWN_HOSTS=host-3 | run host-1/5-remove host-2
-host-1 | start   | JOINED_HOSTS=host-1 IS_ETCD_UNREAD=yes                  | unread
+host-1 | start   | JOINED_HOSTS=host-1 IS_ETCD_UNREAD=yes RECORDS=                 | unread
 host-1 | start   | JOINED_HOSTS=host-1,host-2 OLD_CLUSTER_HOSTS=host-3       | hand-over host-3/6-reattach
 host-2 |         | CREDENTIAL_DAMAGE=x REGISTERED_HOSTS=                     | hand-over host-1/5-remove host-2
 host-1 |         | OPTIONS[--replace]=host-3 OPTIONS[--quorum-intact]=yes    | run host-1/5-remove host-3
 host-1 | remove:host-3 | OPTIONS[--reattach]=host-3 JOINED_HOSTS=host-1,host-2  | hand-over host-3/6-reattach
 host-3 |         | REGISTERED_HOSTS=host-1,host-2 HAS_CREDENTIALS=no      | run host-3/6-join
-host-3 | join:host-3 | REGISTERED_HOSTS=host-1,host-3 LACKS_INSTANCES=yes INCIDENT=verified,host-1 | hand-over host-2/6-join: host-2 has not been replaced
+host-3 | join:host-3 | REGISTERED_HOSTS=host-1,host-3 INCIDENT=verified,host-1; etcd_has instances-to-add | hand-over host-2/6-join: host-2 has not been replaced
 host-3 | join:host-3 | REGISTERED_HOSTS=host-1,host-3                         | hand-over host-1/8-verify: host-2 has not been replaced
-host-3 | join:host-3 | LACKS_INSTANCES=yes                                    | hand-over databases/re-add
+host-3 | join:host-3 | etcd_has instances-to-add                                    | hand-over databases/re-add
 host-1 | verify  | REGISTERED_HOSTS=host-1,host-2                         | hand-over host-3/6-join: host-3 has not been replaced
-host-1 | verify  | REGISTERED_HOSTS=host-1,host-2 RETIRED_HOSTS=host-3    | finished
+host-1 | verify  | REGISTERED_HOSTS=host-1,host-2; etcd_has retired host-3    | finished
 ROWS
 }
 
@@ -107,11 +120,11 @@ ROWS
 # bats test_tags=quick
 @test "decisions about databases" {
   assert_decisions three-servers-two-lost <<'ROWS'
-host-1 | start  | LACKS_INSTANCES=maybe   | run databases/re-add
+host-1 | start  | OPTIONS[--writes-paused]=yes   | run databases/re-add
 host-1 | re-add | POSTPONED=x             | run host-1/8-verify
 host-1 | verify | POSTPONED=x             | postponed
 host-1 | verify | OPTIONS[--database]=app | other-databases
-host-1 | verify | UNRESTORED=app          | unrestored: database app has not been restored
+host-1 | verify | etcd_has restore app          | unrestored: database app has not been restored
 ROWS
 }
 
@@ -121,7 +134,7 @@ ROWS
 host-1 | start    | LAST_APPLIED=x                                                     | run host-1/5-remove host-2
 host-1 | remove:host-3 | LAST_APPLIED=x JOINED_HOSTS=host-1,host-2                          | hand-over host-3/6-join
 host-1 | remove:host-3 | LAST_APPLIED=x JOINED_HOSTS=host-1,host-2,host-3                   | run host-1/7-start-clients
-host-1 | remove:host-3 | JOINED_HOSTS=host-1 REGISTERED_HOSTS=host-1,host-4 RETIRED_HOSTS=host-2 | hand-over host-3/6-join: host-3 has not been replaced
+host-1 | remove:host-3 | JOINED_HOSTS=host-1 REGISTERED_HOSTS=host-1,host-4; etcd_has retired host-2 | hand-over host-3/6-join: host-3 has not been replaced
 host-4 |          |                                                                    | run host-4/7-enter-swarm
 host-4 |          | HAS_CREDENTIALS=no                                                 | hand-over host-1/5-remove host-4
 host-4 |          | HAS_CREDENTIALS=no REGISTERED_HOSTS=host-1,host-2,host-3           | run host-4/7-clear
@@ -131,11 +144,11 @@ ROWS
 
 # bats test_tags=quick
 @test "every replaced client host joins before a database is updated" {
-  local joined='OPTIONS[--join]=eu-worker-1 LACKS_INSTANCES=maybe REGISTERED_HOSTS=eu-1,eu-2,eu-3,eu-4,eu-worker-1'
+  local joined='OPTIONS[--join]=eu-worker-1 OPTIONS[--writes-paused]=yes REGISTERED_HOSTS=eu-1,eu-2,eu-3,eu-4,eu-worker-1'
   assert_decisions five-servers-and-clients <<ROWS
 eu-1 | clients       | ${joined} LAST_APPLIED=x                           | hand-over eu-worker-2/7-clear: eu-worker-2 has not been replaced
 eu-1 | clients       | ${joined} LAST_APPLIED=x CLIENTS_WITHOUT_OLD_DATA=eu-worker-2 | hand-over eu-1/7-join-client eu-worker-2: eu-worker-2 has not been replaced
-eu-1 | clients       | ${joined} LAST_APPLIED=x RETIRED_HOSTS=eu-worker-2 | run databases/re-add
+eu-1 | clients       | ${joined} LAST_APPLIED=x; etcd_has retired eu-worker-2 | run databases/re-add
 eu-1 | clients       | ${joined},eu-worker-2 LAST_APPLIED=x               | run databases/re-add
 eu-1 | clients       | ${joined}                                          | run databases/re-add
 ROWS
@@ -153,9 +166,20 @@ ROWS
 # bats test_tags=quick
 @test "a client host with a quarantined instance is visited once" {
   assert_decisions guide-rejoin <<'ROWS'
-host-1 | clients       | WAITING_CLIENTS=host-4 LAST_APPLIED=x                   | hand-over databases/promote
-host-1 | clients       | WAITING_CLIENTS=host-4 LAST_APPLIED=x DOWN_HOSTS=host-4 | run host-1/8-verify
-host-1 | clients       | WAITING_CLIENTS=host-4                                  | run host-1/8-verify
-host-4 | client-swarm  | WAITING_CLIENTS=host-4                                  | hand-over host-1/7-start-clients
+host-1 | clients       | etcd_has quarantine host-4; LAST_APPLIED=x                   | hand-over databases/promote
+host-1 | clients       | etcd_has quarantine host-4; LAST_APPLIED=x DOWN_HOSTS=host-4 | run host-1/8-verify
+host-1 | clients       | etcd_has quarantine host-4;                                  | run host-1/8-verify
+host-4 | client-swarm  | etcd_has quarantine host-4;                                  | hand-over host-1/7-start-clients
+ROWS
+}
+
+# bats test_tags=quick
+@test "the first host to return is the one that ends the most outages" {
+  local one='{\"awaited_hosts\":[\"host-3\"]}' both='{\"awaited_hosts\":[\"host-2\",\"host-3\"]}'
+  assert_decisions three-servers-two-lost <<ROWS
+host-1 | start | JOINED_HOSTS=host-1 NODES=[${one}]           | hand-over host-3/6-reattach
+host-1 | start | JOINED_HOSTS=host-1 NODES=[${both}]          | hand-over host-2/6-reattach
+host-1 | start | JOINED_HOSTS=host-1 NODES=[${both},${one}]   | hand-over host-3/6-reattach
+host-2 |       | JOINED_HOSTS=host-1 NODES=[${one}]           | run host-2/6-reattach
 ROWS
 }

@@ -1,4 +1,4 @@
-// Checks the restore plans of the fake world, and every document that verification and promotion judge, against their schemas.
+// Checks the restore plans of the fake world, and every document that verification, promotion and recover.sh judge, against their schemas.
 
 import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync, rmSync } from 'node:fs';
@@ -6,12 +6,15 @@ import { join } from 'node:path';
 import { z } from 'zod';
 import { Finding } from '../../compiler/drill/invariants.ts';
 import { listSimulationDirectory, readHost, readWorld } from '../../compiler/drill/world.ts';
+import { recoveryStateSchema } from '../../compiler/plan/recovery-state.ts';
 import { restorePlanSchema } from '../../compiler/plan/restore-plan.ts';
 import { databaseFacts, heldNode, holdAnswers, promotionRecord } from '../databases/facts.ts';
 
 const schemas = {
   jq_assess_database: z.array(databaseFacts),
   jq_decide_hold: z.tuple([heldNode], holdAnswers),
+  jq_print_next_step: z.tuple([recoveryStateSchema]),
+  jq_conclude: z.tuple([recoveryStateSchema]),
 };
 
 /** Makes those functions of a script append their input to a file in the directory. */

@@ -9,10 +9,10 @@
 announce_planned_effect() {
   local subject="$1" effect="$2" description="$3"
   if is_dry_run; then
-    add_to_summary "Effect: ${subject} ${effect} ${description}"
+    add_to_summary effect subject="${subject}" effect="${effect}" text="${description}"
   elif ! has_operator_confirmed_script; then
     return 0
-  elif has_match -xF -- "Confirmed: ${subject} ${effect}" /dev/fd/8; then
+  elif is_in_summary confirmed subject="${subject}" effect="${effect}"; then
     record_event confirmed subject="${subject}" effect="${effect}" outcome="${description}"
   else
     exit_to_confirm_again "${subject} ${description}"
@@ -39,7 +39,7 @@ announce_planned_effects() {
 # Succeeds if recover.sh has shown a confirmation prompt for this very script, and the operator has agreed. Phases 2 to
 # 4 have no prompt of their own, because phase 1's prompt covers them. Likewise, a parent's prompt covers its child.
 has_operator_confirmed_script() {
-  can_prompt_operator && ! is_step_of_another_script && has_match -xF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
+  can_prompt_operator && ! is_step_of_another_script && is_in_summary confirmed script="${SELF##*/}"
 }
 
 # Adds an effect to IRREVERSIBLE, the description of what this run cannot undo.
@@ -52,5 +52,5 @@ add_irreversible_effect() {
 # `show`, and --status omits them.
 print_dry_run_detail() {
   local text="$1"
-  if [[ "${PLAN_GUIDED:-}" =~ interview|status ]]; then add_to_summary "Detail: ${text}"; else print_line "${text}"; fi
+  if [[ "${PLAN_GUIDED:-}" =~ interview|status ]]; then add_to_summary detail text="${text}"; else print_line "${text}"; fi
 }

@@ -4,25 +4,19 @@
 # Rule: an event is a line of JSON in the log, with fixed names. It is on disk before the script goes on, and syslog
 # gets its safe fields. A failure to record an event never stops a script, because a rollback must work on a full disk.
 
-# Records an event of the given kind. Each further argument is NAME=VALUE. The JSON is built by hand, because starting
-# jq would take longer than writing the event to disk.
+# Records an event of the given kind. Each further argument is NAME=VALUE.
 record_event() {
   local kind="$1" fields=("${@:2}")
-  local field value event="{\"event\":\"${kind}\""
-  for field in "${fields[@]}"; do
-    value="${field#*=}"
-    value="${value//\\/\\\\}"
-    value="${value//\"/\\\"}"
-    event+=",\"${field%%=*}\":\"${value//[[:cntrl:]]/ }\""
-  done
-  record_events "${event}}"
+  local event
+  event=$(format_json_object event="${kind}" "${fields[@]}") || return 0
+  record_events "${event}"
 }
 
 # Writes events, one line of JSON each, to the log and to syslog. Until the preflight checks have passed, events are
 # only queued in memory (EVENT_QUEUE). So nothing is recorded by a dry run, or by a run that fails those checks.
 record_events() {
   local events="$1"
-  local event fields safe='event|recovery|user|login|title|status|changes|checksum|rule|steps|subject|effect|hosts?|database|nodes?|instance|without|tables'
+  local event fields safe='event|recovery|user|login|title|status|changes|checksum|rule|steps|subject|effect|hosts?|database|nodes?|instance|without|tables|state|commits'
   if [[ -n "${EVENT_QUEUE:-}" ]]; then
     printf '%s\n' "${events}" >>"${EVENT_QUEUE}" || true
     return 0

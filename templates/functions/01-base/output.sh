@@ -31,11 +31,11 @@ debug() {
 # Prints a message only once per run of recover.sh, even if several of its scripts and dry runs report the same text.
 inform_once() {
   local text="$1"
-  if is_run_by_recover_sh && grep -qsxF -- "Said: ${text}" /dev/fd/8; then
+  if is_run_by_recover_sh && format_json_object kind=said text="${text}" | grep -qsxFf - /dev/fd/8; then
     debug "${text}"
   else
     info "${text}"
-    add_to_summary "Said: ${text}"
+    add_to_summary said text="${text}"
   fi
 }
 
@@ -48,17 +48,26 @@ warn() {
 # summary that recover.sh prints at the end.
 remind() {
   local text="$1"
-  if is_run_by_recover_sh; then add_to_summary "Reminder: ${text}"; else warn "${text}"; fi
+  if is_run_by_recover_sh; then add_to_summary reminder text="${text}"; else warn "${text}"; fi
 }
 
-# Succeeds if recover.sh has started this script. recover.sh collects lines for its final summary on descriptor 8.
+# Succeeds if recover.sh has started this script. recover.sh collects this script's reports on descriptor 8.
 is_run_by_recover_sh() { [[ -n "${PLAN_GUIDED:-}" ]]; }
 
-# Passes a line to recover.sh, for its prompts and its final summary. Does nothing without recover.sh.
+# Passes a report to recover.sh, as a line of JSON, for its prompts and its final summary. Each further argument is
+# NAME=VALUE. Does nothing without recover.sh.
 add_to_summary() {
-  local text="$1"
-  if is_run_by_recover_sh; then printf '%s\n' "${text}" >&8 || true; fi
+  local kind="$1" fields=("${@:2}")
+  if is_run_by_recover_sh; then format_json_object kind="${kind}" "${fields[@]}" >&8 || true; fi
 } 2>/dev/null
+
+# Succeeds if add_to_summary has been called with exactly these arguments, by any script of this run of recover.sh.
+is_in_summary() {
+  local kind="$1" fields=("${@:2}")
+  local report
+  report=$(format_json_object kind="${kind}" "${fields[@]}") || abort
+  has_match -xF -- "${report}" /dev/fd/8
+}
 
 # Succeeds if recover.sh is running interactively, and so can prompt the operator.
 can_prompt_operator() { [[ "${PLAN_GUIDED:-}" == 'interview' ]]; }
@@ -66,7 +75,7 @@ can_prompt_operator() { [[ "${PLAN_GUIDED:-}" == 'interview' ]]; }
 # Tells recover.sh to prompt the operator for an option after this script has exited.
 request_prompt_for_option() {
   local flag="$1" suggestion="$2"
-  add_to_summary "Request: ${flag} ${suggestion}"
+  add_to_summary request flag="${flag}" suggestion="${suggestion}"
 }
 
 # Has recover.sh ask the operator for a missing option: prints the problem, requests the prompt, and exits.
@@ -98,7 +107,7 @@ report_error() {
   local problem="${1//$'\n'/ }" fix="$2"
   info "ERROR: ${problem}"
   info "Fix: ${fix}"
-  add_to_summary "Error: ${problem}"$'\n'"Remedy: ${fix//$'\n'/ }"
+  add_to_summary error text="${problem}" fix="${fix}"
   printf '%s\n' "${problem}" 2>/dev/null >>"${ERROR_FILE:-/dev/null}" || true
   printf '%s\n' "${fix}" 2>/dev/null >>"${FIX_FILE:-/dev/null}" || true
 }

@@ -109,7 +109,7 @@ report_fault_tolerance() {
   fi
   advise "${state}"
   record_event voters text="${state}"
-  add_to_summary "Cluster: ${state}"
+  add_to_summary cluster text="${state}"
   # recover.sh adds the servers one at a time, so having two voting members is normal for a while. Under recover.sh,
   # the warning therefore waits until the final verification.
   if ((count == 2)) && { ! is_run_by_recover_sh || [[ "${JOB}" == 'verify' ]]; }; then

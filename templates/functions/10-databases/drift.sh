@@ -23,12 +23,14 @@ list_unknown_databases() {
 # Prints the database of each instance on this host. A Patroni scope (cluster name) has the form DATABASE:NODE.
 list_patroni_databases() { list_local_instances | sed 's/:.*//'; }
 
-# Prints SCOPE NAME for each instance that has a patroni.yaml on this host.
+# Prints SCOPE NAME PORT for each instance that has a patroni.yaml on this host. PORT is that of Patroni's API.
 list_local_instances() {
   local file
   list_patroni_configs | while IFS= read -r file; do
     if [[ -f "${file}" ]]; then
-      awk '/^(scope|name): / { gsub(/"/, ""); value[$1] = $2 } END { print value["scope:"], value["name:"] }' "${file}" || return
+      awk '{ gsub(/"/, "") } /^[a-z]/ { section = $1; value[$1] = $2 }
+        section == "restapi:" && $1 == "listen:" { port = $2; gsub(/^.*:|[^0-9]/, "", port) }
+        END { print value["scope:"], value["name:"], port }' "${file}" || return
     fi
   done
 }
@@ -43,7 +45,7 @@ warn_of_unknown_instances() {
     4<<<"${instances}")
   if [[ -z "${unknown}" ]]; then return 0; fi
   when=$(describe_time_of_missed_changes)
-  while read -r scope instance; do
+  while read -r scope instance _; do
     warning="${instance} on ${HOST} was added ${when}, and may have been the primary of ${scope}. Keep a copy of its \
 data, because adding the instance again rewinds it"
     # Change: etcdctl put plan-recovery/repairs/<instance> ...

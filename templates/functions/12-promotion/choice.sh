@@ -13,7 +13,7 @@ report_diverged_instances() {
     sql=$(sql_list_commits until="${next_xid}")
     forks+=$(ask_instances 60 "${scope%%:*}" postgres "${first} ${second}" commits "${sql}" | jq_compare_commits -c)
   done
-  add_to_summary "Diverged: ${scope}"
+  add_to_summary diverged node="${scope}"
   control_host=$(get_host_that_can_restart_instance '')
   jq_describe_choice -nr --arg control_host "${control_host}" <<<"${decision} ${forks}" \
     | while IFS= read -r line; do info "${line}"; done

@@ -62,6 +62,7 @@ del --prefix /patroni/${scope}/members/
 END
   # Rarely: the node's primary was trusted earlier, and a replica was quarantined as a precaution
   lift_precautionary_quarantines "${node}"
+  record_event node node="${scope}" state=held
   info "Holding ${scope}: it has no primary until its instances have been compared. Its running instances still serve reads"
 }
 

@@ -150,6 +150,7 @@ move_diverged_pgdata_aside() {
   # Change: mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>
   run mv -T -- "${directory}/pgdata" "${target}"
   run flush_to_disk "${directory}"
+  record_event set-aside instance="${instance}" path="${target}"
 }
 
 # Warns that rows may be missing, and saves the warning in etcd, so that verification on the recovery host reports it.

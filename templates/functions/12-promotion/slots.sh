@@ -134,6 +134,7 @@ make_promoted_node_writable() {
     set_read_only "${database}" "${instance}" off || die 75 "could not make ${instance} writable again" \
       'start it, then run this script again'
   done
+  record_event node node="${scope}" state=writable
   record_checked_timeline "${scope}/${history}" # checked by resume_subscribers, which looks for skipped commits
   record=$(jq -c '.is_promoted = true | .read_only = []' <<<"${record}")
   save_promotion_progress "${scope}" "${record}"

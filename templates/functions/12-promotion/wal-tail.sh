@@ -161,7 +161,7 @@ get_checkpoint_lsn() {
 # The further arguments make pg_waldump read the same WAL again, from an earlier position.
 classify_commits_by_origin() {
   local instance="$1" records="$2" directory="$3" wal_range=("${@:4}")
-  local database description name commits own
+  local database description name commits own id count
   commits=$(sed -nE '/desc: (COMMIT|PREPARE)/p' <<<"${records}")
   if [[ -z "${commits}" ]]; then echo none && return; fi
   database=$(jq -r .database <<<"${instance}")
@@ -171,6 +171,9 @@ classify_commits_by_origin() {
   own=$(sed '/; origin: node /d' <<<"${commits}")
   if [[ -n "${own}" ]]; then
     debug "The first commit that the new primary lacks: ${own%%$'\n'*}"
+    id=$(jq -r .id <<<"${instance}")
+    count=$(wc -l <<<"${own}")
+    record_event own-commits instance="${id}" commits="${count}"
     echo own
   elif [[ -z "${commits}" ]] || do_providers_have_originals "${database}" "${name}" "${commits}"; then
     echo redundant

@@ -62,6 +62,7 @@ set_instances_aside() {
       run mkdir -p -- "${target}"
       # Change: mv <an old instance's directory> <next to it>/.before-${RECOVERY_ID}/...
       run mv -T --backup=numbered -- "${directory}" "${target}/${directory##*/}"
+      record_event set-aside instance="${directory##*/}" path="${target}/${directory##*/}"
       info "Moved ${directory} to ${target}"
     fi
     remove_old_instance_unit "${directory##*/}"

@@ -15,7 +15,7 @@ require_completed_update() {
   cause=$(get_database_tasks "${database}" | jq_find_repeated_failure -nr "${SCRATCH}/task.json" -) \
     || die_database_unreadable "${database}"
   if [[ -z "${cause}" ]]; then require_completed_task "the update of ${database}"; fi
-  add_to_summary "Stuck: ${database}"
+  add_to_summary stuck database="${database}"
   die 1 "the update of ${database} has failed twice in the same way: ${cause}" \
     "repair what that error names. If that is a setting or a backup repository, send the corrected spec with POST ${RECOVERY_API}/v1/databases/${database}${query:+?${query}}. Then run bash recover.sh. No other database waits for this one"
 }

@@ -105,7 +105,7 @@ delete_database() {
   require_hosts_still_down "${hosts}"
   require_unchanged_spec "${database}"
   delete_old_data_set_aside_keys "${hosts}"
-  add_to_summary "Dropping: database ${database}"
+  add_to_summary dropping names="database ${database}"
   record_event deleting database="${database}"
   if is_listed "${database}" "${OPTIONS['--restore-database']:-}"; then save_database_restore_request "${database}"; fi
   # shellcheck disable=SC2016  # jq variables
@@ -116,7 +116,7 @@ delete_database() {
   remove_database_services "${database}"
   drop_lost_resources_from_etcd "${database}"
   delete_database_through_api "${database}"
-  add_to_summary "Dropped: database ${database}"
+  add_to_summary dropped names="database ${database}"
   record_event deleted database="${database}"
   nodes=$(jq -r '[.spec.nodes[].name] | join(",")' "${directory}/request.json")
   remove_holds_of_dropped_nodes "${database}" "${nodes}"

@@ -15,7 +15,7 @@ announce_lost_hosts() {
     if is_registered "${host}"; then hosts+="${hosts:+,}${host}"; fi
   done
   if [[ -z "${hosts}" ]]; then return 0; fi
-  add_to_summary "Hosts to remove: ${hosts}"
+  add_to_summary removal hosts="${hosts}"
   add_irreversible_effect "removing ${hosts//,/, }"
 }
 

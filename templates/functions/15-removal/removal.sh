@@ -318,11 +318,11 @@ send_host_removal_update() {
   forget_subscriptions_of_lost_nodes "${database}" "${hosts}"
   # Rarely: a lost host has left the cluster before this database could drop it
   forget_ports_on_unregistered_hosts "${database}" "${hosts}"
-  add_to_summary "Dropping: ${dropped//$'\n'/$'\n'Dropping: }"
+  add_to_summary dropping names="${dropped//$'\n'/,}"
   record_event dropping database="${database}" nodes="${nodes}"
   # Irreversible: POST ${RECOVERY_API}/v1/databases/${database}?remove_host=... (drops the nodes on the lost hosts)
   update_database "${database}" removal "${hosts:+remove_host=}${hosts//,/'&remove_host='}"
-  add_to_summary "Dropped: ${dropped//$'\n'/$'\n'Dropped: }"
+  add_to_summary dropped names="${dropped//$'\n'/,}"
   record_event dropped database="${database}" nodes="${nodes}"
   if [[ -n "${rebuilt}" ]]; then run touch -- "${RUN_DIR}/dropped.${database}.${rebuilt}"; fi
   edit_removal_state "${database}" 'del(.update, .lost_hosts)'

@@ -3,10 +3,10 @@
 # Prints a table of the databases' statuses, from their verification reports. Also logs and summarizes the statuses.
 report_databases() {
   local reports="$1"
-  local table line events summary
+  local table line events
   if [[ -z "${reports}" ]]; then
     advise 'The cluster has no databases'
-    add_to_summary 'Databases: none'
+    add_to_summary databases text=none
     return 0
   fi
   table=$(jq_format_database_table -sr <<<"${reports}")
@@ -15,8 +15,7 @@ report_databases() {
     events=$(jq_list_database_events -c <<<"${reports}")
     record_events "${events}"
   fi
-  summary=$(jq_summarize_databases -sr <<<"${reports}")
-  add_to_summary "${summary}"
+  if is_run_by_recover_sh; then jq_summarize_databases -sc <<<"${reports}" >&8; fi
 }
 
 # Exits unless every database has been verified as healthy.

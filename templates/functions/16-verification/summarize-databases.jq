@@ -3,6 +3,6 @@ include "natural-order";
 
 def database_names: map(.id) | unique_names | join(", ");
 
-"Databases: " + (group_by(.status) | map("\(if length > 3 then length else database_names end) \(.[0].status)") | join("; "))
-  + if any(.[].findings[]; .is_accepted | not) then ". The table above says what is left" else "" end,
-"Statuses: \(map({(.id): .status}) | add | tojson)"
+{kind: "databases", statuses: (map({(.id): .status}) | add),
+  text: ((group_by(.status) | map("\(if length > 3 then length else database_names end) \(.[0].status)") | join("; "))
+    + if any(.[].findings[]; .is_accepted | not) then ". The table above says what is left" else "" end)}

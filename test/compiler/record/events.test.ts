@@ -77,7 +77,7 @@ test('events say who ran a script, what was confirmed, and what was done', () =>
     'The operator confirmed as fenced: b, c',
     'The operator decided to replace b',
     'Quorum and the API were back, 6 s after phase 1 began',
-    'Promoted i1 on a to primary of app:n1',
+    'Promoted i1 on a to primary of app:n1, without any commit that only i2 had',
     'Split brain: the old cluster was running on c',
     'Dropped node app:n2, with any rows that only it had',
     'Repaired the rows of database app on n1. Tables: t on n1',
@@ -90,6 +90,60 @@ test('events say who ran a script, what was confirmed, and what was done', () =>
   expect(text).toContain('(login UID 1000): b stays off');
   expect(text).toContain('any commit to app:n1 that only i2 has');
   expect(text).toContain(': AT RISK. Left to do: this; that\n');
+});
+
+const seen = (state: string, age = '0') => [
+  line('recover@a', 'node', { node: 'app:n2', state, age }),
+];
+
+test('each node has its outages, what it went on without, who did that, and what is open', () => {
+  const [kept, other] = ['app-n2-aaa', 'app-n2-bbb'];
+  const timeline = read(
+    stamp(
+      run('rewrite', 0, ['node', { node: 'app:n2', state: 'held' }]),
+      [line('recover@a', 'node', { node: 'app:n1', state: 'writable' }), ...seen('read-only')],
+      run(
+        'promote',
+        0,
+        ['promoting', { node: 'app:n2', instance: kept, host: 'a', without: other }],
+        ['promoted', { node: 'app:n2', instance: kept }],
+        ['node', { node: 'app:n2', state: 'writable' }],
+        ['own-commits', { instance: other, commits: '3' }],
+        ['own-commits', { instance: other, commits: '3' }],
+        ['set-aside', { instance: other, path: '/data/aside' }],
+      ),
+      run('verify', 0, [
+        'database',
+        { database: 'app', status: 'REPAIR', work: ['accepted: this', 'that'] },
+      ]),
+      seen('down', '2'),
+    ),
+  );
+  expect(timeline.losses.map(({ text }) => text)).toContain(`3 commits that only ${other} had`);
+  expect(
+    /### Database nodes\n\n(.*?)\n\n/su.exec(formatTimeline(timeline))?.[1],
+  ).toMatchInlineSnapshot();
+});
+
+test.each([
+  [
+    'reattached',
+    [run('remove:b', 0).map((text) => text.replace('--apply', '--reattach b'))],
+    'Possibly dropped',
+  ],
+  ['seen to accept writes', [seen('down'), run('reattach', 0), seen('writable')], undefined],
+  ['seen to be gone', [seen('dropped'), run('re-add', 0), seen('writable')], 'Dropped node'],
+  ['removed by a second run', [run('remove:b', 0)], 'Dropped node'],
+])('a node whose removal was interrupted, and that was then %s', (_, later, expected) => {
+  const events = listEvents(run('remove:b', null, dropping), ...later);
+  const drop = events?.find((text) => /dropped/iu.test(text));
+  expect(drop?.slice(0, expected?.length)).toBe(expected);
+});
+
+test('a removal after the end of a recovery has a summary of its own', () => {
+  const later = run('remove:b', 0).map((text) => text.replace('ab-2', 'ab-3'));
+  const { summaries } = read(stamp(run('prepare', 0), run('remove:c', 0), run('verify', 0), later));
+  expect(summaries.map(({ incident }) => incident)).toEqual([2, 3]);
 });
 
 test.each([

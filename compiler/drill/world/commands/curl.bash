@@ -16,7 +16,11 @@ respond() {
   SCHEME="${BASH_REMATCH[1]}" AUTHORITY="${BASH_REMATCH[2]}" ROUTE="${BASH_REMATCH[3]}" QUERY="${BASH_REMATCH[4]}"
   load cluster
   if [[ "${MARK}" == M ]]; then load_model; fi
-  if [[ -n "${SOCKET}" ]]; then
+  if [[ "${ROUTE}" == /patroni ]]; then
+    load model/postgres
+    print_patroni_status
+    exit
+  elif [[ -n "${SOCKET}" ]]; then
     load commands/docker-engine
     serve_engine
   fi

@@ -20,7 +20,9 @@ respond_for_postgres() {
       return 3 # not running
       ;;
     'kill '* | 'stop '*) ;; # Swarm replaces it
-    'exec '*) run_psql "$@" ;;
+    'exec '*)
+      if [[ "$3" != curl ]]; then run_psql "$@"; else load cluster model/postgres && print_patroni_status; fi
+      ;;
     'service ls')
       if [[ "$*" == *'{{.Image}}' ]]; then echo pgedge-postgres:18.4 && return; fi
       for host in "${STATE_DIR}"/database-service/*; do

@@ -57,7 +57,13 @@ print_value() {
       ;;
     *)
       find_key_file "${key}"
-      if [[ -e "${KEY_FILE}" ]]; then printf '%s' "$(<"${KEY_FILE}")"; else printf '{}'; fi
+      if [[ -e "${KEY_FILE}" ]]; then
+        printf '%s' "$(<"${KEY_FILE}")"
+      elif [[ "${key}" == /patroni/*/members/* ]]; then
+        printf '{"state":"running","role":"primary"}'
+      else
+        printf '{}'
+      fi
       ;;
   esac
 }

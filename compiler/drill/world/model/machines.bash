@@ -92,7 +92,7 @@ write_patroni_configs() {
     take data "host/${host}/data"
     [[ -d "${WORLD}/disk/${host}${data}/instances/db-1" ]] || continue
     write_file "${WORLD}/disk/${host}${data}/instances/db-1/configs/patroni.yaml" \
-      etcd3: '  hosts:' "${members[@]}" "name: ${file##*/}" "scope: ${scope}"
+      etcd3: '  hosts:' "${members[@]}" "name: ${file##*/}" "scope: ${scope}" restapi: '  listen: :8888'
     is orchestrator systemd || continue
     folder="${WORLD}/disk/${host}${data}/instances/db-1"
     echo '  - hostssl all pgedge,patroni_replicator 192.0.2.1/32 cert' >>"${folder}/configs/patroni.yaml"

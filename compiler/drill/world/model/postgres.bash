@@ -124,8 +124,7 @@ run_patroni() {
     # Revoking an instance's etcd role keeps its Patroni from starting. One that already runs keeps its watch.
     if can_run_patroni "${id}" && is "keys/${cluster}/.revoked-instance-${id}" ''; then put "patroni/${id}" "${BOOT}"; fi
     if is_patroni_running "${id}"; then
-      read_pgdata
-      put "${keys}members%${id}" "{\"timeline\":${TIMELINE}}"
+      publish_member "${keys}" "${id}" replica
       running+=("${id}")
     elif [[ -e "${STATE_DIR}/${keys}members%${id}" ]]; then
       rm -- "${STATE_DIR}/${keys}members%${id}"
@@ -136,10 +135,29 @@ run_patroni() {
   if [[ -n "${leader}" && " ${running[*]} " == *" ${leader} "* ]]; then
     cancel_events "${cluster}" lease
     lead "${keys}" "${leader}" "${running[@]}"
+    if is primary "${leader}"; then publish_member "${keys}" "${leader}" primary; fi
   else
     set_primary ''
     if [[ "${leader}" == app-* ]]; then event 30 lease "${cluster}"; fi # a hold has no lease
   fi
+}
+
+publish_member() {
+  local keys="$1" instance="$2" role="$3"
+  find_instance "${instance}"
+  read_pgdata
+  put "${keys}members%${instance}" "{\"timeline\":${TIMELINE},\"state\":\"running\",\"role\":\"${role}\"}"
+}
+
+# Prints what the API of the Patroni on this host answers, or fails as curl does if that Patroni is not running.
+print_patroni_status() {
+  local instance="app-n1-${WORLD_HOST//-/}" role='primary'
+  runs_postgres "${WORLD_HOST}" || return 7
+  if is replicated app:n1 && [[ -e "${STATE_DIR}/instance/${instance}" ]]; then
+    is_patroni_running "${instance}" || return 7
+    is primary "${instance}" || role='replica'
+  fi
+  printf '{"state": "running", "role": "%s"}' "${role}"
 }
 
 expire_lease() {
