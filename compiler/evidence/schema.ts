@@ -3,7 +3,7 @@
 
 import * as z from 'zod';
 import { absolutePath, hostMode, id, line, type ValueOf, word } from '../cluster/hosts.ts';
-import { databaseNodeSchema } from '../plan/recovery-state.ts';
+import { databaseNodeSchema } from './database-node.ts';
 
 /** A time in UTC, to the second. */
 const time = line.regex(/^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ$/u);

@@ -2,22 +2,11 @@
 // summary, --status, --json and the exit status all come from that document.
 
 import * as z from 'zod';
+import { databaseNodeSchema } from '../evidence/database-node.ts';
 
 const text = z.string();
 const names = z.array(text);
 const flag = z.boolean();
-
-/** A row of the table of nodes. triage.sh reports the same rows. */
-export const databaseNodeSchema = z.strictObject({
-  node: text.describe('DATABASE:NODE'),
-  state: z.enum(['writable', 'read-only', 'down', 'unknown']),
-  primary: text.nullable().describe('The host of its primary.'),
-  replicas: names.describe('The hosts of its running replicas.'),
-  waits_for: text.nullable().describe('What it needs before it accepts writes, for a person.'),
-  awaited_hosts: names.describe('The hosts that it needs for that.'),
-  is_dropped: flag.describe('It has no instance, but is to get one again.'),
-  seen_on: text.optional().describe('Without etcd, the only host whose instances are known.'),
-});
 
 const host = z.strictObject({
   id: text,

@@ -249,13 +249,13 @@ function summarizeLastVerification(
     const text = 'These logs contain no verification of the cluster.';
     return { isVerified: false, text, databases };
   }
-  // A power cut can lose the end of the log after all checks have passed. The `verified` event then counts as the end
-  // of the run.
-  const passedBeforeCut = facts.find(
-    ({ kind, origin }) => kind === 'verified' && origin === last && last.status === null,
+  // After all checks have passed, a power cut can lose the end of the log, and a database that needs a decision makes
+  // the status 3. The `verified` event then counts as the end of the run.
+  const passed = facts.find(
+    ({ kind, origin }) => kind === 'verified' && origin === last && (last.status ?? 3) === 3,
   );
-  const isVerified = last.status === 0 || passedBeforeCut !== undefined;
-  const { time, host } = passedBeforeCut ?? getEnd(last);
+  const isVerified = last.status === 0 || passed !== undefined;
+  const { time, host } = passed ?? getEnd(last);
   const [tolerance] = facts.flatMap((fact) =>
     fact.kind === 'tolerance' && fact.origin === last ? fact.text : [],
   );

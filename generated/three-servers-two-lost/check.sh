@@ -3552,7 +3552,7 @@ stream_snapshot() {
 # == records.sh
 # Reads what etcd stores about databases. Each node of a database is one Patroni cluster, which Patroni calls a scope.
 
-die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
+die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD:-}}" 'run this script again in a minute'; }
 
 # Prints the databases' state in etcd as one JSON object (see jq_decode_records), or exits. It has the recovery's keys,
 # Patroni's keys and the Control Plane's instances, all at one revision. Arguments are further key prefixes to read.
@@ -5023,7 +5023,7 @@ exit_after_failed_query() {
   if [[ "${code[0]:-}" =~ ([A-Za-z_]+)\+?=\$\( ]]; then subject="${BASH_REMATCH[1],,}"; fi
   if ((status > 128)); then cause="killed by signal $((status - 128))"; fi
   if ((status == 124)); then cause='timed out' option=" with --wait-factor $((4 * ${WAIT_FACTOR:-1}))"; fi
-  add_to_summary "Unread: ${subject}"
+  add_to_summary unread text="${subject}"
   die 1 "could not read ${subject//_/ } for ${caller} (line ${line}, ${cause})" \
     "run this script again${option}, to finish what is left: ${CURRENT_STEP:-the preflight checks and all steps}"
 }
@@ -5229,6 +5229,21 @@ notify_heartbeat() {
   local event="$1"
   if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then echo "${event}" >&"${PLAN_HEARTBEAT_FD}" || true; fi
 } 2>/dev/null
+
+# == json.sh
+
+# Prints a line of JSON: an object with a string for each argument, which has the form NAME=VALUE. The JSON is built by
+# hand, because starting jq would take longer than writing that line to disk.
+format_json_object() {
+  local field value members=''
+  for field in "$@"; do
+    value="${field#*=}"
+    value="${value//\\/\\\\}"
+    value="${value//\"/\\\"}"
+    members+=",\"${field%%=*}\":\"${value//[[:cntrl:]]/ }\""
+  done
+  printf '{%s}\n' "${members#,}"
+}
 
 # == lists.sh
 
@@ -5552,11 +5567,11 @@ debug() {
 # Prints a message only once per run of recover.sh, even if several of its scripts and dry runs report the same text.
 inform_once() {
   local text="$1"
-  if is_run_by_recover_sh && grep -qsxF -- "Said: ${text}" /dev/fd/8; then
+  if is_run_by_recover_sh && format_json_object kind=said text="${text}" | grep -qsxFf - /dev/fd/8; then
     debug "${text}"
   else
     info "${text}"
-    add_to_summary "Said: ${text}"
+    add_to_summary said text="${text}"
   fi
 }
 
@@ -5565,13 +5580,14 @@ warn() {
   inform_once "WARNING: ${text}"
 }
 
-# Succeeds if recover.sh has started this script. recover.sh collects lines for its final summary on descriptor 8.
+# Succeeds if recover.sh has started this script. recover.sh collects this script's reports on descriptor 8.
 is_run_by_recover_sh() { [[ -n "${PLAN_GUIDED:-}" ]]; }
 
-# Passes a line to recover.sh, for its prompts and its final summary. Does nothing without recover.sh.
+# Passes a report to recover.sh, as a line of JSON, for its prompts and its final summary. Each further argument is
+# NAME=VALUE. Does nothing without recover.sh.
 add_to_summary() {
-  local text="$1"
-  if is_run_by_recover_sh; then printf '%s\n' "${text}" >&8 || true; fi
+  local kind="$1" fields=("${@:2}")
+  if is_run_by_recover_sh; then format_json_object kind="${kind}" "${fields[@]}" >&8 || true; fi
 } 2>/dev/null
 
 # Succeeds if recover.sh is running interactively, and so can prompt the operator.
@@ -5580,7 +5596,7 @@ can_prompt_operator() { [[ "${PLAN_GUIDED:-}" == 'interview' ]]; }
 # Tells recover.sh to prompt the operator for an option after this script has exited.
 request_prompt_for_option() {
   local flag="$1" suggestion="$2"
-  add_to_summary "Request: ${flag} ${suggestion}"
+  add_to_summary request flag="${flag}" suggestion="${suggestion}"
 }
 
 # Has recover.sh ask the operator for a missing option: prints the problem, requests the prompt, and exits.
@@ -5612,7 +5628,7 @@ report_error() {
   local problem="${1//$'\n'/ }" fix="$2"
   info "ERROR: ${problem}"
   info "Fix: ${fix}"
-  add_to_summary "Error: ${problem}"$'\n'"Remedy: ${fix//$'\n'/ }"
+  add_to_summary error text="${problem}" fix="${fix}"
   printf '%s\n' "${problem}" 2>/dev/null >>"${ERROR_FILE:-/dev/null}" || true
   printf '%s\n' "${fix}" 2>/dev/null >>"${FIX_FILE:-/dev/null}" || true
 }

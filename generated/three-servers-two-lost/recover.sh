@@ -86,7 +86,7 @@ awk '/\r$/ { exit } /^main "\$@"$/ { whole = 1 } END { exit !whole }' "$0" || # 
 #
 # Contents. Search for a heading to go there.
 #   ---- main         the loop that observes, decides and acts. Start here
-#   ---- decide       the table that chooses the next step
+#   ---- decide       the state document, from which the table in jq_print_next_step chooses the next step
 #   ---- run          how a script is started
 #   ---- confirm      what is shown and asked before a change. A short review can stop after this
 #   ---- restore plan  how the plan that the operator has confirmed reaches phase 1
@@ -123,6 +123,7 @@ readonly -a BUNDLED_TOOLS=()
 readonly -a HOSTS=('host-1' 'host-2' 'host-3')
 readonly -a SERVERS=('host-1' 'host-2' 'host-3')
 readonly DESTROYED_HOSTS=''
+readonly PLANNED_RETIREMENTS=''
 declare -A ADDRESSES_OF=(
   ['host-1']='192.168.104.1'
   ['host-2']='192.168.104.2'
@@ -242,6 +243,7 @@ main() {
   initialize_from_bundle "$@"
   choose_recovery_host_and_scripts
   open_summary_file
+  forget_cluster_state
   if [[ ! -f "${CALLER_DIR}/recover.sh" ]]; then info "To paste the commands that follow, first run: cd ${PWD@Q}"; fi
   trap 'finish_after_interrupt 130' INT
   trap 'finish_after_interrupt 143' TERM
@@ -275,20 +277,20 @@ main() {
   done
 }
 
-# Chooses the recovery host, and fills SCRIPTS with the recovery's scripts, in order. Each entry has the form "SCRIPT
-# ROLE HOST TARGET WHEN FLAG...". ROLE is the kind of script, HOST is where it runs, and TARGET is the host it acts on.
-# WHEN is `always` or `if-needed`.
+# Chooses the recovery host, and fills SCRIPTS with the recovery's scripts, in order. Each entry has the form "PATH ROLE
+# HOST TARGET WHEN". ROLE is the kind of script, HOST is where it runs, and TARGET is the host it acts on. WHEN is
+# `always` or `if-needed`.
 choose_recovery_host_and_scripts() {
-  local found='' step role target when path place flags host
+  local found='' step role target when path place host
   select_recovery_host "${found}"
   SCRIPTS=()
   for step in "${STEPS[@]}"; do
     read -r role target when <<<"${step}"
     if [[ "${target}" == "${RECOVERY_HOST}" ]]; then continue; fi
     if [[ "${target}" == '-' ]]; then target="${RECOVERY_HOST}"; fi
-    read -r path place flags <<<"${JOB_OF["${role}"]}"
+    read -r path place _ <<<"${JOB_OF["${role}"]}"
     if [[ "${place}" == 'target' ]]; then host="${target}"; else host="${RECOVERY_HOST}"; fi
-    SCRIPTS+=("${path/HOST/${host}} ${role} ${host} ${target} ${when} ${flags}")
+    SCRIPTS+=("${path/HOST/${host}} ${role} ${host} ${target} ${when}")
   done
 }
 
@@ -341,8 +343,8 @@ can_reattach() {
   [[ -n "${row}" ]] && ! is_removal_requested "${host}"
 }
 
-# Opens two temporary files. Descriptor 8 collects each script's results, which recover.sh prints as one summary at the
-# end. Descriptor 7 holds the restore plan. Both files are unlinked at once, so that nothing is left behind.
+# Opens two temporary files. Descriptor 8 collects the scripts' reports, as lines of JSON. Descriptor 7 holds the restore
+# plan. Both files are unlinked at once, so that nothing is left behind.
 open_summary_file() {
   local file
   file=$(mktemp /dev/shm/plan.XXXXXXXX)
@@ -363,434 +365,77 @@ cache_piped_private_key() {
   OPTIONS[--identity]='/dev/fd/9'
 }
 
-# ---- decide: these functions only read variables, so the same observations always lead to the same action.
+# ---- decide: these functions put the observations into one document, from which jq_print_next_step chooses.
 
-# This table chooses the next step, both for a real run and for --status. The OBSERVATION column names a function. The
-# first row whose function succeeds is chosen.
-# The rows follow the order of SCRIPTS, the list of the recovery's scripts. All replacement hosts join before the
-# databases are updated, so that each database is updated only once.
-# The NEXT STEP column has one of these values. A ROLE is a kind of script, such as `join`.
-#   run ROLE...   run this host's next script with one of these roles. The function tests the script's target host
-#   hand-over     send the operator to another host. The function has set ROW to the script to run there
-#   set-up        reinstall this server's backup and monitoring timers, and continue the run
-#   any other     end the run: see the function `act`
-readonly TRANSITIONS='
-  STAGE      OBSERVATION                     NEXT STEP
-  outage     find_old_cluster_host           hand-over
-  outage     is_waiting_for_voters           wait
-  outage     is_status_with_nothing_to_show  idle
-  outage     find_removal_of_this_host       hand-over
-  quorum     needs_quorum_restore            run prepare restore rewrite start
-  return     is_returning_with_disk          run reattach client-restart
-  removal    is_host_to_be_removed           run remove
-  join       is_joining_as_new_host          run join
-  join       can_set_up_joined_server        set-up
-  clients    is_script_needed_by_client      run client-swarm client-clear client-join clients
-  clients    find_next_unreplaced_client     hand-over
-  clients    find_quarantined_client         hand-over
-  databases  find_missing_server_for_status  hand-over
-  databases  find_server_to_replace_first    join-first
-  databases  needs_instances_re_added        run re-add
-  verify     has_every_primary               run verify
-  verify     can_set_up_recovery_host        set-up
-  end        is_cluster_unreadable           inconclusive
-  end        find_pending_script_elsewhere   hand-over
-  end        must_operator_choose_primary    no-primary
-  end        find_pending_verification       hand-over
-  end        is_re_add_postponed             postponed
-  end        find_host_to_replace            hand-over
-  end        find_script_on_recovery_host    hand-over
-  end        has_database_filter             other-databases
-  end        has_unrestored_databases        unrestored
-  end        is_this_host_missing_timers     not-set-up
-  end        find_server_to_set_up           hand-over
-  end        true                            finished'
-
-# Chooses the next step from the TRANSITIONS table, and stores it in ACTION. If the step has a script, sets ROW to that
-# script's entry in SCRIPTS. POSITION is the index in SCRIPTS that this run has reached so far.
+# Chooses the next step, and stores it in ACTION. If the step has a script, sets ROW to "PATH ROLE HOST TARGET".
+# jq_print_next_step explains the other variables. The optional argument says what has just failed: `databases` or
+# `promotion`.
 decide() {
-  local stage observation next_step roles
-  ACTION='' ROW='' ELSEWHERE='' MUST_HAND_OVER='no'
-  while [[ -z "${ACTION}" ]] && read -r stage observation next_step roles; do
-    if is_one_of "${stage}" '' STAGE; then continue; fi
-    if [[ "${next_step}" == 'run' ]]; then
-      select_script "${observation}" "${roles}"
-    elif "${observation}"; then
-      ACTION="${next_step}"
-    fi
-  done <<<"${TRANSITIONS}"
-  if is_next_step_uncertain; then ACTION='unread' ROW='' stage=''; fi
-  if [[ "${stage}" == 'end' && "${ACTION}" != 'inconclusive' ]]; then record_remaining_work; fi
-  if [[ "${stage} ${ACTION}" == 'clients hand-over' ]]; then record_unreplaced_hosts; fi
+  local failure="${1:-}"
+  local step skipped path
+  step=$(get_state "${failure}" | jq_print_next_step -r)
+  IFS=';' read -r ACTION ROW IS_PENDING POSITION IS_BLOCKED skipped LEFT <<<"${step}"
+  for path in ${skipped}; do FINISHED+=("${path}"); done
 }
 
-# Succeeds if etcd is unreadable, and the next step depends on another host. The operator may already have decided to
-# replace or retire that host, but only etcd records such decisions.
-is_next_step_uncertain() {
+# Prints the state document: all that this run knows about the incident, the hosts, the database nodes and itself.
+get_state() {
+  local failure="${1:-}"
+  local hosts scripts options undecided flag credentials='none' is_verified=false may_lack_instances=false
+  local -a given=()
+  hosts=$(describe_hosts)
+  printf -v scripts '%s\n' "${SCRIPTS[@]}"
+  for flag in "${!OPTIONS[@]}"; do given+=("${flag}=${OPTIONS["${flag}"]}"); done
+  options=$(format_json_object "${given[@]}")
+  undecided=$(get_databases_awaiting_decision "${INCIDENT}")
+  if [[ "${HAS_CREDENTIALS}" == 'yes' ]]; then credentials='intact'; fi
+  if [[ -n "${CREDENTIAL_DAMAGE}" ]]; then credentials='damaged'; fi
+  if is_cluster_verified "${INCIDENT}"; then is_verified=true; fi
+  if is_cluster_up && may_need_instances_re_added; then may_lack_instances=true; fi
+  jq_build_state -nc --arg host "${HOST}" --arg recovery_host "${RECOVERY_HOST}" --arg servers "${SERVERS[*]}" \
+    --arg is_announced "${IS_ANNOUNCED}" --arg incident "${INCIDENT}" --arg undecided "${undecided}" \
+    --argjson is_verified "${is_verified}" --argjson may_lack_instances "${may_lack_instances}" \
+    --arg is_api_down "${IS_API_DOWN}" --arg is_etcd_unread "${IS_ETCD_UNREAD}" --arg held "${HELD_SCOPES}" \
+    --arg voters "${JOINED_HOSTS}" --arg absent_voters "${ABSENT_VOTERS}" --arg down "${DOWN_HOSTS}" \
+    --arg old_cluster "${OLD_CLUSTER_HOSTS}" --arg cleared "${CLIENTS_WITHOUT_OLD_DATA}" \
+    --arg without_timers "${SERVERS_TO_SET_UP}" --arg credentials "${credentials}" \
+    --arg is_join_unfinished "${IS_JOIN_UNFINISHED}" --arg finished_phases "${FINISHED_PHASES}" \
+    --arg needs_forced_swarm "${NEEDS_FORCE_NEW_CLUSTER}" --argjson options "${options}" --arg requests "${REQUESTS}" \
+    --argjson position "${POSITION}" --arg last_applied "${LAST_APPLIED}" --arg is_set_up_tried "${IS_SET_UP_TRIED}" \
+    --arg unfinished_databases "${UNFINISHED_DATABASES}" --arg postponed "${POSTPONED}" --arg failure "${failure}" \
+    --rawfile hosts /dev/fd/4 --rawfile scripts /dev/fd/5 4<<<"${hosts}" 5<<<"${scripts}" <<<"${RECORDS:-null} ${NODES}"
+}
+
+# Prints a line ID MEMBERSHIP DECISION CONFIRMATION for each host of the inventory, and for any other that the API lists.
+describe_hosts() {
   local host
-  read -r _ _ host _ <<<"${ROW}"
-  [[ "${IS_ETCD_UNREAD}" == 'yes' ]] && is_one_of "${ACTION}" wait hand-over \
-    && ! is_one_of "${host}" "${HOST}" "${RECOVERY_HOST}" && ! is_listed "${host:-none}" "${OLD_CLUSTER_HOSTS}"
-}
-
-# Succeeds if another server is still running the old etcd cluster, and sets ROW to the script that moves that server
-# into the restored cluster. This is urgent, because every write to the old cluster will be lost.
-# Fails if this host is in the old cluster too, because this host should then run its own script first.
-find_old_cluster_host() {
-  local host="${OLD_CLUSTER_HOSTS%% *}" role='reattach'
-  [[ -n "${host}" && -z "${REQUESTS}" ]] && ! is_listed "${HOST}" "${OLD_CLUSTER_HOSTS}" || return
-  if is_removed "${host}"; then role='join'; fi
-  ROW=$(find_script_row "${host}" "${role}")
-  [[ -n "${ROW}" ]]
-}
-
-# Searches SCRIPTS for the next script to run. A script qualifies if it has one of the given roles, and the function
-# named in `observation` succeeds for its target host.
-#   If the script runs on this host, sets ACTION to `run`, or to `skip` if the script is known to be done.
-#   If it is pending on another host, stores it in ELSEWHERE. The search goes on, unless this host must wait for it.
-select_script() {
-  local observation="$1" roles="$2"
-  local index row role host subject when
-  for index in "${!SCRIPTS[@]}"; do
-    if [[ "${MUST_HAND_OVER}" == 'yes' ]]; then return; fi
-    row="${SCRIPTS[index]}"
-    read -r _ role host subject when _ <<<"${row}"
-    if [[ -n "${OPTIONS['--quorum-intact']:-}" && "${role}" != 'reattach' ]]; then when='if-needed'; fi
-    if ((index < POSITION)) && ! may_revisit_earlier_script "${role}" "${host}"; then continue; fi
-    if ! is_listed "${role}" "${roles}" || ! "${observation}" "${subject}" "${when}" "${role}"; then continue; fi
-    if [[ "${host}" == "${HOST}" ]] && ! lacks_removal_confirmation "${role}" "${subject}"; then
-      if is_listed "${role}" "${FINISHED_PHASES}"; then ACTION='skip'; else ACTION='run'; fi
-      # With --plan, run phase 1 even if it has finished, because phase 1 validates the saved restore plan.
-      if [[ "${role}" == 'prepare' && -n "${OPTIONS[--plan]:-}" ]]; then ACTION='run'; fi
-      ROW="${row}" POSITION=$((index + 1))
-      return
-    elif ! is_script_pending "${role}" "${subject}"; then
-      continue
-    elif is_reattach_skipped_by_promote "${row}" || [[ "${role} ${subject}" == "remove ${HOST}" ]]; then
-      ELSEWHERE="${row}" MUST_HAND_OVER='yes'
-    else
-      ELSEWHERE="${ELSEWHERE:-${row}}"
-      if must_wait_for_other_host "${role}" "${host}"; then MUST_HAND_OVER='yes'; fi
-    fi
+  for host in "${HOSTS[@]}"; do describe_host "${host}"; done
+  for host in ${REGISTERED_HOSTS}; do
+    if [[ -z "${DATA_DIR_OF["${host}"]:-}" ]]; then describe_host "${host}"; fi
   done
 }
 
-# Succeeds if a script still has work to do, judging by the state of the cluster. This is for scripts on other hosts,
-# which cannot be dry-run from here.
-is_script_pending() {
-  local role="$1" host="${2:-}"
-  case "${role}" in
-    prepare | restore | rewrite | start) true ;; # needs_quorum_restore has already decided this
-    remove)
-      ! is_removed "${host}" \
-        && { is_lost_for_good "${host}" || is_replacement_machine "${host}" || ! is_back_in_cluster "${host}"; }
-      ;;
-    client-swarm) [[ -n "${LAST_APPLIED}" ]] && ! is_back_in_cluster "${host}" ;; # client hosts are down until started
-    client-clear) ! is_back_in_cluster "${host}" && ! is_listed "${host}" "${CLIENTS_WITHOUT_OLD_DATA}" ;;
-    re-add) [[ "${LACKS_INSTANCES}" == 'yes' ]] ;;
-    clients) ! is_cluster_verified "${INCIDENT}" || [[ -n "${UNRESTORED}" ]] ;;
-    verify) ! is_cluster_verified "${INCIDENT}" || [[ -n "${UNRESTORED}" || "${INCIDENT}" == *' repair:'* ]] ;;
-    *) ! is_back_in_cluster "${host}" ;;
-  esac
-}
-
-# Succeeds if this run should look again at another host's script that it has already passed in SCRIPTS. Hosts return in
-# any order, so a host from earlier in that list may still be missing.
-may_revisit_earlier_script() {
-  local role="$1" host="$2"
-  if [[ "${role}" == 'client-swarm' ]]; then return 1; fi
-  is_cluster_up && [[ "${host}" != "${HOST}" ]] && ! is_restore_phase "${role}"
-}
-
-# Succeeds if this host must wait for a pending script on another host. It must wait in any of these cases:
-#   The API is down, this run has already applied a script, or the script is this host's own unconfirmed removal.
-#   The pending script is one of phases 1 to 4, and some server is not a voting member yet.
-#   The pending script is not a phase, this is the recovery host, and no option requests specific work. With --yes,
-#     this case applies only if the pending script brings back a host with its old disk.
-must_wait_for_other_host() {
-  local role="$1" host="$2"
-  if [[ -n "${LAST_APPLIED}" || "${host}" == "${HOST}" || "${IS_API_DOWN}" == 'yes' ]]; then return 0; fi
-  if is_restore_phase "${role}"; then
-    has_non_voting_server
-  else
-    [[ "${HOST}" == "${RECOVERY_HOST}" && -z "${REQUESTS}" ]] \
-      && { is_one_of "${role}" reattach client-restart || ! is_unattended; }
+describe_host() {
+  local host="$1" membership='absent' decision='-' is_confirmed='no'
+  if ! is_cluster_up; then
+    membership='unknown'
+  elif is_removed "${host}"; then
+    membership='removed'
+  elif is_back_in_cluster "${host}"; then
+    membership='member'
   fi
+  if is_lost_for_good "${host}"; then decision="${LOST_HOST_ACTION_OF["${host}"]}"; fi
+  if is_removal_confirmed "${host}"; then is_confirmed='yes'; fi
+  echo "${host} ${membership} ${decision} ${is_confirmed}"
 }
 
-# Succeeds if a run with --yes is about to remove a host without the operator's confirmation. Every permanently lost
-# host needs that confirmation, because the first removal script drops the database nodes of all of them.
-lacks_removal_confirmation() {
-  local role="$1" host="$2"
-  [[ "${role}" == 'remove' ]] && is_unattended || return
-  has_unconfirmed_removal "${OPTIONS[--also]:-}" || { is_lost_for_good "${host}" && ! is_removal_confirmed "${host}"; }
-}
-
-# Succeeds if the operator has yet to confirm the removal of some permanently lost host. The confirmation is --replace
-# or --retire in this run, or an inventory that declares the host destroyed. The optional argument lists hosts to skip.
-has_unconfirmed_removal() {
-  local excepted="${1:-}"
-  local host
-  for host in "${!LOST_HOST_ACTION_OF[@]}"; do
-    if is_host_still_missing "${host}" && ! is_removal_confirmed "${host}" && ! is_listed "${host}" "${excepted}"; then
-      return 0
-    fi
-  done
-  return 1
-}
-
-# Succeeds if --replace or --retire names the host, or if the inventory declares it destroyed.
-is_removal_confirmed() { is_removal_requested "$1" || is_listed "$1" "${DESTROYED_HOSTS}"; }
-
-is_removal_requested() { is_listed "$1" "${OPTIONS[--replace]:-},${OPTIONS[--retire]:-}"; }
-
-# Succeeds if this run applies scripts without asking, because --yes is given.
-is_unattended() { [[ -n "${OPTIONS[--yes]:-}" ]] && ! is_status_only; }
-
-# Succeeds if there is nothing to do but wait: the cluster has quorum, and the servers that are down are expected to
-# return as voting members. Fails if an option requests work, because that work may not need those servers.
-is_waiting_for_voters() {
-  [[ -z "${REQUESTS}${LOST_HOST_ACTION_OF[*]}${OPTIONS[--reattach]:-}" ]] \
-    && [[ -n "${ABSENT_VOTERS}" && "${NEEDS_FORCE_NEW_CLUSTER}:${HAS_CREDENTIALS}" == 'no:yes' ]]
-}
-
-# Succeeds if this host's credentials are damaged, and sets ROW to the script that removes this host from the cluster.
-# Such a host can only join as a new host, so its old registration has to be removed first.
-find_removal_of_this_host() {
-  [[ -n "${CREDENTIAL_DAMAGE}" && "${HOST}" != "${RECOVERY_HOST}" ]] && ! is_removed "${HOST}" || return
-  ROW=$(find_script_row "${HOST}" remove)
-}
-
-# Succeeds if every server is a voting member, and etcd shows that this bundle has made no recovery.
-is_healthy_without_recovery() { is_etcd_without_recovery && ! has_non_voting_server; }
-
-# Succeeds if etcd could be read, and has no record of a recovery with this bundle.
-is_etcd_without_recovery() { [[ -n "${RECORDS}" && "${IS_ANNOUNCED}" == 'no' ]]; }
-
-# Succeeds in a --status run if the cluster is healthy, and nobody has made or requested a recovery.
-is_status_with_nothing_to_show() {
-  is_status_only && is_healthy_without_recovery && [[ -z "${REQUESTS}${OPTIONS[--from]:-}" ]]
-}
-
-# Succeeds if a server that the API lists is not a voting member.
-has_non_voting_server() {
-  local host
-  for host in "${SERVERS[@]}"; do
-    if is_registered "${host}" && ! is_back_in_cluster "${host}"; then return 0; fi
-  done
-  return 1
-}
-
-# Succeeds if --promote lets this run skip the given entry of SCRIPTS. That is so if the entry reattaches a server that
-# is still down, because --promote means not to wait for such a server.
-is_reattach_skipped_by_promote() {
-  local row="$1"
-  local role host
-  read -r _ role host _ <<<"${row}"
-  [[ -n "${OPTIONS[--promote]:-}" && "${role}" == 'reattach' ]] && is_listed "${host}" "${DOWN_HOSTS}"
-}
-
-# Succeeds if phases 1 to 4, which restore quorum, may still have to run. Always fails with --quorum-intact. Otherwise:
-#   On the recovery host, always succeeds. Each phase's dry run then shows whether that phase has work to do.
-#   On any other host, succeeds if the API is down, or if etcd has no record of a recovery.
-needs_quorum_restore() {
-  if [[ -n "${OPTIONS['--quorum-intact']:-}" ]]; then return 1; fi
-  [[ "${HOST}" == "${RECOVERY_HOST}" ]] || ! is_cluster_up || is_etcd_without_recovery
-}
-
-# Succeeds if a host is expected to rejoin with its old disk. The argument `when` is "always" if the inventory expects
-# that. The operator's decisions and the state of the restored cluster take precedence over the inventory.
-is_returning_with_disk() {
-  local host="$1" when="$2"
-  if is_lost_for_good "${host}" || is_removed "${host}" || is_replacement_machine "${host}"; then return 1; fi
-  if is_still_joining "${host}"; then return 1; fi
-  [[ "${host}" == "${HOST}" || "${when}" == 'always' ]] || is_listed "${host}" "${OPTIONS[--reattach]:-}"
-}
-
-# Succeeds if a host needs the removal script. The argument `when` is "always" if the inventory expects a removal.
-is_host_to_be_removed() {
-  local host="$1" when="$2"
-  [[ "${when}" == 'always' ]] || is_lost_for_good "${host}" || is_replacement_machine "${host}" \
-    || is_listed "${host}" "${OPTIONS[--reattach]:-}"
-}
-
-# Succeeds if a host needs to join as a new host. The argument `when` is "always" if the inventory expects that.
-is_joining_as_new_host() {
-  local host="$1" when="$2"
-  if is_lost_for_good "${host}"; then return 1; fi
-  if [[ "${when}" == 'always' && "${host}" != "${HOST}" ]] && is_retired "${host}"; then return 1; fi
-  if [[ "${when}" == 'always' ]] || is_listed "${host}" "${OPTIONS[--join]:-}"; then return 0; fi
-  is_still_joining "${host}" || { [[ "${host}" == "${HOST}" ]] && is_removed "${HOST}"; }
-}
-
-# Succeeds if the argument is this host, and its join script was interrupted after the host had joined.
-is_still_joining() { [[ "$1" == "${HOST}" && "${IS_JOIN_UNFINISHED}" == 'yes' ]]; }
-
-# Succeeds if this run should now install the backup and monitoring timers on a server other than the recovery host.
-can_set_up_joined_server() { [[ "${HOST}" != "${RECOVERY_HOST}" ]] && can_set_up_this_server; }
-
-# Succeeds if the recovery host should now install its backup and monitoring timers. It waits until no script is pending
-# on another host, so that its first backup does not delay the recovery.
-can_set_up_recovery_host() { [[ -z "${ELSEWHERE}" ]] && can_set_up_this_server; }
-
-# Succeeds if this server lacks its backup and monitoring timers, and this run has not tried to install them yet.
-can_set_up_this_server() { [[ "${IS_SET_UP_TRIED}" == 'no' ]] && is_this_host_missing_timers; }
-
-is_this_host_missing_timers() { is_listed "${HOST}" "${SERVERS_TO_SET_UP:-}"; }
-
-# Succeeds if another server still lacks its backup and monitoring timers, and sets ROW to their install script.
-find_server_to_set_up() {
-  local host="${SERVERS_TO_SET_UP%% *}"
-  [[ -n "${host}" ]] && ROW="before/install-timer.sh install-timer ${host} ${host}"
-}
-
-# Succeeds if a client host needs the script with this role. A client host needs different scripts depending on whether
-# it returns with its disk or joins as a new host.
-is_script_needed_by_client() {
-  local host="$1" when="$2" role="$3"
-  case "${role}" in
-    client-swarm) is_returning_with_disk "${host}" "${when}" ;;
-    client-clear | client-join) is_joining_as_new_host "${host}" "${when}" ;;
-    *) return 0 ;;
-  esac
-}
-
-# Succeeds if this run has just added a client host to the cluster, and another client host still needs replacing. The
-# recovery host adds the client hosts, so it has to send the operator to each of them in turn.
-find_next_unreplaced_client() {
-  local role
-  [[ -n "${OPTIONS[--join]:-}" && -n "${LAST_APPLIED}" && -z "${ELSEWHERE}" ]] && find_host_to_replace || return
-  read -r _ role _ <<<"${ROW}"
-  is_one_of "${role}" client-clear client-join
-}
-
-# Succeeds if the operator should go to a client host that has a quarantined Postgres instance. Sets ROW to the promote
-# script on that host, because only that host can check the instance's WAL.
-# An instance may have to stay quarantined, and must not block verification forever. So the function fails if:
-#   this host is a server, and this run has not changed anything yet;
-#   this host is a client host that still has a quarantined instance itself.
-find_quarantined_client() {
-  local host
-  if is_listed "${HOST}" "${WAITING_CLIENTS}" || find_pending_script_elsewhere; then return 1; fi
-  if [[ -z "${LAST_APPLIED}" ]] && is_server "${HOST}"; then return 1; fi
-  for host in ${WAITING_CLIENTS}; do
-    if is_one_of "${host}" "${HOSTS[@]}" && is_back_in_cluster "${host}"; then
-      ROW="databases/promote.sh promote ${host} ${host}"
-      return 0
-    fi
-  done
-  return 1
-}
-
-# Succeeds if the hosts have passed verification, and a server still has to be replaced. The state of the databases is
-# ignored: a broken database may take hours to repair, and etcd must not lack a voting member for that long.
-find_unreplaced_server() {
-  local role
-  [[ "${INCIDENT}" != open* ]] && find_host_to_replace || return
-  read -r _ role _ <<<"${ROW}"
-  [[ "${role}" == 'join' ]]
-}
-
-# Lets --status name a server that still has to be replaced, when the hosts have passed verification but the databases
-# have not. Always fails in a real run, which first retries the databases, and names the server only if they fail again.
-find_missing_server_for_status() { is_status_only && [[ "${INCIDENT}" == checked* ]] && find_unreplaced_server; }
-
-# Succeeds if this run has just removed a server, but has had to leave a database for later. The replacement should join
-# first, because another attempt at that database could take long and fail again, while etcd lacks a voting member.
-find_server_to_replace_first() {
-  local role
-  [[ -n "${UNFINISHED_DATABASES}" && -z "${ELSEWHERE}" ]] && find_host_to_replace || return
-  read -r _ role _ <<<"${ROW}"
-  [[ "${role}" == 'join' ]]
-}
-
-# Succeeds if a replaced host may still lack the database instances that it had before.
-needs_instances_re_added() { [[ "${LACKS_INSTANCES}" != 'no' ]]; }
-
-# Succeeds if no database node is held, apart from those of databases in --skip-verification. A held node has no
-# primary, so the operator should decide about it before verification. Otherwise verification would take minutes,
-# restart the servers, and only report that node as broken.
-has_every_primary() {
-  local scope
-  for scope in ${HELD_SCOPES}; do
-    if ! is_listed "${scope%%:*}" "${OPTIONS['--skip-verification']:-}"; then return 1; fi
-  done
-}
-
-# Succeeds if the operator has to choose a primary: a database node is held, and no remaining script could promote one.
-must_operator_choose_primary() { [[ -n "${HELD_SCOPES}" && -z "${ELSEWHERE}${POSTPONED}" ]]; }
-
-# Succeeds if the API or etcd could not be read, unless a script is pending on another host.
-is_cluster_unreadable() { [[ -z "${ELSEWHERE}" ]] && { ! is_cluster_up || [[ "${UNRESTORED}" == '?' ]]; }; }
-
-# Succeeds if another host has a pending script, and sets ROW to that script. The scripts that finish a recovery do not
-# count. Their roles are `re-add`, `verify` and `clients`.
-find_pending_script_elsewhere() {
-  local role
-  read -r _ role _ <<<"${ELSEWHERE}"
-  ! is_one_of "${role}" '' re-add verify clients && ROW="${ELSEWHERE}"
-}
-
-# Succeeds if verification is still due, and sets ROW to the recovery host's pending script. This row of TRANSITIONS
-# makes the operator verify the cluster after a removal, before being asked for a replacement machine.
-find_pending_verification() { [[ "${INCIDENT}" == open* ]] && find_script_on_recovery_host; }
-
-# Succeeds if the script that re-adds database instances has refused to proceed in this run, so some are still missing.
-is_re_add_postponed() { [[ -n "${POSTPONED}" ]]; }
-
-# Succeeds if a removed host still needs a new machine, and sets ROW to the next script for that machine.
-find_host_to_replace() {
-  local hosts host role='client-clear'
-  hosts=$(list_unreplaced_hosts) || abort
-  host="${hosts%%$'\n'*}"
-  if [[ -z "${host}" ]]; then return 1; fi
-  if is_listed "${host}" "${CLIENTS_WITHOUT_OLD_DATA}"; then role='client-join'; fi
-  ROW=$(find_script_row "${host}" join "${role}") || abort
-}
-
-# Succeeds if a script is still pending on the recovery host, and sets ROW to that script. There is no need to test the
-# host in ELSEWHERE, because earlier rows of TRANSITIONS have handled all other hosts.
-find_script_on_recovery_host() { [[ -n "${ELSEWHERE}" ]] && ROW="${ELSEWHERE}"; }
-
-# Succeeds if --database limits this run to some of the databases.
-has_database_filter() { [[ -n "${OPTIONS[--database]:-}" ]]; }
-
-# Succeeds if any database is still waiting to be restored.
-has_unrestored_databases() { [[ -n "${UNRESTORED}" ]]; }
-
-# Adds two things to the summary's "Left to do" line: databases that await a restore, and hosts that await a machine.
-record_remaining_work() {
-  local database
-  if [[ -z "${ELSEWHERE}" ]]; then
-    for database in ${UNRESTORED}; do LEFT+=("database ${database} has not been restored"); done
-  fi
-  record_unreplaced_hosts
-}
-
-# Adds each removed host that still needs a new machine to the summary's "Left to do" line.
-record_unreplaced_hosts() {
-  local hosts host
-  hosts=$(list_unreplaced_hosts)
-  for host in ${hosts}; do LEFT+=("${host} has not been replaced"); done
-}
-
-# Prints the removed hosts that a machine is expected to replace.
-list_unreplaced_hosts() {
-  local host row
-  for host in "${HOSTS[@]}"; do
-    if [[ "${host}" == "${HOST}" ]] || ! is_removed "${host}" || is_retired "${host}"; then continue; fi
-    row=$(find_script_row "${host}" join client-clear) || return # a host retired in the inventory has no script
-    if [[ -n "${row}" ]]; then echo "${host}"; fi
-  done
-}
-
-# Prints the entries in SCRIPTS that act on the given host and have one of the given roles. Prints nothing if none does.
+# Prints the entry in SCRIPTS that acts on the given host and has the given role. Prints nothing if there is none.
 find_script_row() {
-  local host="$1" roles=("${@:2}")
+  local host="$1" wanted="$2"
   local row role subject
   for row in "${SCRIPTS[@]}"; do
     read -r _ role _ subject _ <<<"${row}"
-    if [[ "${subject}" == "${host}" ]] && is_one_of "${role}" "${roles[@]}"; then echo "${row}"; fi
+    if [[ "${subject} ${role}" == "${host} ${wanted}" ]]; then echo "${row}"; fi
   done
 }
 
@@ -834,11 +479,6 @@ is_removed() {
   is_cluster_up && ! is_registered "${host}"
 }
 
-is_retired() {
-  local host="$1"
-  is_removed "${host}" && is_listed "${host}" "${RETIRED_HOSTS}"
-}
-
 # Succeeds if this machine is a replacement for a host that the cluster still lists: the machine has that host's name,
 # but not that host's credentials.
 is_replacement_machine() {
@@ -846,13 +486,17 @@ is_replacement_machine() {
   [[ "${host}" == "${HOST}" && "${HAS_CREDENTIALS}" == 'no' ]] && is_registered "${HOST}"
 }
 
+# Succeeds if --replace or --retire names the host, or if the inventory declares it destroyed.
+is_removal_confirmed() { is_removal_requested "$1" || is_listed "$1" "${DESTROYED_HOSTS}"; }
+
+is_removal_requested() { is_listed "$1" "${OPTIONS[--replace]:-},${OPTIONS[--retire]:-}"; }
+
 # ---- run: these functions run the scripts.
 
 # Carries out ACTION, the next step that the function `decide` has chosen. Most actions end the run.
 act() {
   case "${ACTION}" in
     run) run_script_row "${ROW}" ;;
-    skip) FINISHED+=("${ROW%% *}") ;;
     set-up) set_up_this_server ;;
     not-set-up) finish 3 here "The recovery is not finished, because ${HOST} is not set up. Follow the advice above, then run recover.sh again." ;;
     hand-over) continue_on_other_host "${ROW}" ;;
@@ -885,18 +529,19 @@ act() {
 finish_without_primary() {
   local scope script='databases/promote.sh'
   for scope in ${HELD_SCOPES}; do
-    if has_match -xF -- "Diverged: ${scope}" /dev/fd/8; then
+    if is_in_summary diverged node="${scope}"; then
       finish 3 here "Next: choose the primary of ${scope}, with one of the commands above. See partition.md" "${script}"
     fi
   done
   finish 3 here "Next: give ${HELD_SCOPES// /, } a primary, as the warning above says. See no-primary.md" "${script}"
 }
 
-# Runs the script in one entry of SCRIPTS, and then any promotions that the script has made possible.
+# Runs the script of the next step, and then any promotions that the script has made possible.
 run_script_row() {
   local row="$1"
   local script role flags
-  read -r script role _ TARGET _ flags <<<"${row}"
+  read -r script role _ TARGET <<<"${row}"
+  read -r _ _ flags <<<"${JOB_OF["${role}"]}"
   if [[ "${role}" == 're-add' ]]; then
     run_re_add_script "${script}" "${flags}"
   else
@@ -945,10 +590,8 @@ run_re_add_script() {
 # --yes, and for the phases that were confirmed together with an earlier phase.
 run_script() {
   local script="$1" role="$2" flags="$3"
-  local log_before log_after status=0
-  if ! is_complete_script "${script}"; then
-    die 78 "${script} is missing or incomplete" "copy the reviewed bundle again, from ${CLUSTER}-all.tar.gz or this host's own archive"
-  fi
+  local applying nodes_before="${NODES}" observed_before="${OBSERVED_AT}" status=0
+  require_scripts_to_finish "${script}" "${role}"
   if [[ -n "${OPTIONS[--plan]:-}${OPTIONS['--save-plan']:-}" ]] && ! is_restore_phase "${role}"; then
     finish 3 here "A restore plan covers only phases 1 to 4. Next: ${script}, here on ${HOST}, run: bash recover.sh" "${script}"
   elif [[ -n "${OPTIONS[--plan]:-}" && "${role} ${NEEDS_FORCE_NEW_CLUSTER}" == 'start yes' ]]; then
@@ -957,6 +600,7 @@ run_script() {
   if [[ -n "${OPTIONS[--plan]:-}" && "${role}" == 'prepare' ]]; then flags='--plan --fenced --identity'; fi
 
   if ! may_apply_without_asking "${role}"; then
+    if [[ "${role}" == 'prepare' ]]; then : >/dev/fd/7; fi # the dry run saves a new restore plan there
     remember_summary_position
     if is_status_only && [[ -z "${OPTIONS[--verbose]:-}" ]]; then
       dry_run_script_quietly "${script}" "${role}" "${flags}" || status=$?
@@ -974,18 +618,21 @@ run_script() {
   fi
 
   if is_restore_phase "${role}" || [[ "${role}" == 'remove' ]]; then save_changed_decisions; fi
-  # Compare the size of the log to tell whether the script changed anything: a script with nothing to do logs nothing.
-  log_before=$(get_log_size)
   remember_summary_position
   start_script "${script}" "${flags}" --apply || status=$?
+  applying=$(list_reports applying)
   if ! is_one_of "${role}" prepare restore rewrite; then
     load_local_etcd_login
     observe_cluster
     if [[ -n "${OLD_CLUSTER_HOSTS}" ]]; then observe_old_cluster; fi
   fi
+  if [[ -n "${applying}" ]]; then
+    if [[ -z "${LAST_APPLIED}" ]]; then record_node_states "${nodes_before}" "${observed_before}"; fi
+    record_node_states "${NODES}" "${OBSERVED_AT}"
+  fi
   # A database that could not drop a lost host is left to the re-add script. The host itself has been removed.
   if [[ "${role}" == 'remove' ]] && ((status == 1 || status == 75)); then
-    UNFINISHED_DATABASES=$(read_summary 'Left for later')
+    UNFINISHED_DATABASES=$(read_reports left-for-later .databases)
     if [[ -n "${UNFINISHED_DATABASES}" ]]; then status=0; fi
   fi
   if ((status != 0)) && ! is_failure_tolerated "${role}" "${status}"; then
@@ -993,10 +640,23 @@ run_script() {
   fi
   # With --plan, phase 1 has just stored the restore plan's decisions about lost hosts. Load them for the later steps.
   if [[ "${role}" == 'prepare' && -n "${OPTIONS[--plan]:-}" ]]; then load_saved_host_decisions; fi
-  log_after=$(get_log_size)
-  if [[ "${log_after}" == "${log_before}" || "${role}" == 'promote' ]]; then return; fi
+  if [[ -z "${applying}" || "${role}" == 'promote' ]]; then return; fi
   LAST_APPLIED="${script}"
   if ((status == 0)); then record_completed_step "${role}" "${TARGET}"; fi
+}
+
+# Exits unless a script is complete, and so are those that have to follow it. Databases may be down from phase 1 until
+# phase 4 has promoted their primaries, and a returning host's instances stay stopped until the promote script has run.
+require_scripts_to_finish() {
+  local script="$1" role="$2"
+  local needed=("${script}")
+  if [[ "${role}" == 'prepare' ]]; then needed+=(check.sh "${HOST}"/{2-restore,3-rewrite,4-start}.sh); fi
+  if is_one_of "${role}" prepare reattach; then needed+=(databases/promote.sh); fi
+  for script in "${needed[@]}"; do
+    if ! is_complete_script "${script}"; then
+      die 78 "${script} is missing or incomplete" "copy the reviewed bundle again, from ${CLUSTER}-all.tar.gz or this host's own archive"
+    fi
+  done
 }
 
 # Starts a script, and passes on those of the operator's options that the script accepts.
@@ -1045,13 +705,32 @@ list_moves_for_script() {
   done | paste -sd ,
 }
 
-# Notes where the summary file ends now, so that read_summary returns only the entries of the next script.
+# Notes where the summary file ends now, so that list_reports prints only the reports of the next script.
 remember_summary_position() { SUMMARY_START=$(wc -l </dev/fd/8); }
 
-# Prints the entries of one kind, such as "Effect", that the most recent script has added to the summary file.
-read_summary() {
+# Prints the reports of one kind, such as `effect`, that the most recent script has added to the summary file.
+list_reports() {
   local kind="$1"
-  sed -n "$((SUMMARY_START + 1)),\$s/^${kind}: //p" /dev/fd/8
+  sed -n "$((SUMMARY_START + 1)),\$ {/^{\"kind\":\"${kind}\"/p;}" /dev/fd/8
+}
+
+# Prints each of those reports as a line of text, through a jq filter. A line that a full disk has cut short is skipped.
+read_reports() {
+  local kind="$1" filter="${2:-.text}"
+  local reports
+  reports=$(list_reports "${kind}") || return
+  if [[ -n "${reports}" ]]; then jq -Rr "fromjson? | ${filter}" <<<"${reports}"; fi
+}
+
+# Logs the state of each database node for the post-mortem. The second argument is the uptime at which it was observed.
+record_node_states() {
+  local nodes="$1" observed_at="$2"
+  local now events LOG_FILE="${DATA_DIR_OF["${HOST}"]}/plan-recovery/log" LOG_NAME="recover@${HOST}"
+  if [[ "${nodes}" == '[]' ]]; then return 0; fi
+  now=$(get_uptime)
+  events=$(jq -c --arg age "$((now - observed_at))" \
+    '.[] | {event: "node", node, state: (if .is_dropped then "dropped" else .state end), $age}' <<<"${nodes}")
+  record_events "${events}"
 }
 
 # Succeeds if the recovery should continue although a script has failed. There are two such cases:
@@ -1062,11 +741,6 @@ is_failure_tolerated() {
   if has_requested_option --confirm; then return 1; fi
   if [[ "${role}" == 'install-timer' ]] && ! is_one_of "${status}" 3 130 137 143; then return 0; fi
   [[ "${role}" == 'promote' && "${status}" == 75 && -z "${OPTIONS[--promote]:-}" ]] && ! is_rolled_back
-}
-
-get_log_size() {
-  local log="${DATA_DIR_OF["${HOST}"]}/plan-recovery/log"
-  if [[ -e "${log}" ]]; then get_file_size "${log}"; else echo none; fi
 }
 
 # Handles a failed script. If the script lacks an input, asks the operator for it and retries. If the re-add script has
@@ -1086,10 +760,9 @@ handle_script_failure() {
     resume_earlier_recovery
     if [[ -n "${FINISHED_PHASES}" ]]; then return; fi
   fi
-  stuck=$(read_summary Stuck)
+  stuck=$(list_reports stuck)
   if [[ "${role}" == 're-add' ]] && [[ "${status}" == 78 || -n "${stuck}" ]]; then
     POSTPONED="${script}"
-    LEFT+=('the databases lack instances')
     return
   fi
   if is_one_of "${role}" verify re-add && ((status == 1 || status == 75)); then
@@ -1101,7 +774,7 @@ handle_script_failure() {
   fi
   if [[ "${role}" == 'promote' ]] && ((status == 75)) && ! is_status_only; then refer_to_host_of_held_node; fi
   if [[ -n "${POSTPONED}" ]]; then info "First follow the advice of ${POSTPONED}, further up."; fi
-  unread=$(read_summary Unread)
+  unread=$(list_reports unread)
   if ((status == 1 || status == 75)) && [[ -z "${unread}" ]]; then suggest_fix_for_repeated_failure "${role}"; fi
   finish "${status}" stopped "${script} stopped. Follow its advice, then run recover.sh again." "${script}" "${HOST}"
 }
@@ -1109,22 +782,20 @@ handle_script_failure() {
 # Tells the operator to bring back a server that is still down. Called when --promote has failed to give a database node
 # a primary. All of the node's instances may be unreachable, so one of their hosts may have to return first.
 refer_to_host_of_held_node() {
-  ACTION='skip'
-  while [[ "${ACTION}" == 'skip' ]]; do decide; done
-  if [[ "${ACTION}" == 'hand-over' ]] && is_reattach_skipped_by_promote "${ROW}"; then continue_on_other_host "${ROW}" 75; fi
+  decide promotion
+  if [[ "${ACTION}" == 'hand-over' ]]; then continue_on_other_host "${ROW}" 75; fi
 }
 
 # Tells the operator to continue on a server that still has to be replaced, if there is one. Called after a database
 # update or verification has failed. etcd needs its voting members back, so the server must join despite that failure.
 refer_to_unreplaced_server() {
   local status="$1"
-  if find_unreplaced_server; then refer_to_replacement_despite_databases "${status}"; fi
+  decide databases
+  if [[ "${ACTION}" == 'join-first' ]]; then refer_to_replacement_despite_databases "${status}"; fi
 }
 
 refer_to_replacement_despite_databases() {
   local status="$1"
-  LEFT+=('the databases need attention, as described above')
-  record_unreplaced_hosts
   info 'The remaining servers should join without waiting for the databases, because etcd is short of voting members'
   continue_on_other_host "${ROW}" "${status}"
 }
@@ -1167,8 +838,8 @@ confirm_script() {
     show_effects false
     if ! is_safe_without_prompt "${role}"; then ask_to_apply "${script}" "${role}"; fi
   fi
-  read_summary Effect | cut -d ' ' -f 1,2 | sed 's/^/Confirmed: /' >&8
-  add_to_summary "Confirmed script: ${script##*/}"
+  list_reports effect | jq -c '{kind: "confirmed", subject, effect}' >&8
+  add_to_summary confirmed script="${script##*/}"
 }
 
 # Succeeds if the script interrupts no client and loses no data. Such a script is applied without a prompt, because
@@ -1176,8 +847,8 @@ confirm_script() {
 is_safe_without_prompt() {
   local role="$1"
   local irreversible kinds
-  irreversible=$(read_summary Irreversible) || abort
-  kinds=$(read_summary Effect | cut -d ' ' -f 2) || abort
+  irreversible=$(read_reports irreversible) || abort
+  kinds=$(read_reports effect .effect) || abort
   [[ -z "${irreversible}" ]] \
     && { is_one_of "${role}" clients install-timer || [[ "${role} ${kinds}" == 'verify verified' ]]; }
 }
@@ -1185,14 +856,14 @@ is_safe_without_prompt() {
 # Succeeds if the script's dry run has reported an effect that the operator still has to confirm.
 has_unconfirmed_effects() {
   local role="$1"
-  local effects effect
-  effects=$(read_summary Effect | cut -d ' ' -f 1,2) || abort
+  local effects subject effect
+  effects=$(read_reports effect '"\(.subject) \(.effect)"') || abort
   if [[ "${role}" == 'promote' ]]; then
     [[ -n "${effects}" ]]
     return
   fi
-  while IFS= read -r effect; do
-    if ! has_match -xF -- "Confirmed: ${effect}" /dev/fd/8; then return 0; fi
+  while read -r subject effect; do
+    if ! is_in_summary confirmed subject="${subject}" effect="${effect}"; then return 0; fi
   done <<<"${effects}"
   return 1
 }
@@ -1202,8 +873,8 @@ show_effects() {
   local all="$1"
   local irreversible
   printf '\nWhat happens:\n'
-  read_summary Effect | jq_format_effects -Rnr --argjson all "${all}"
-  irreversible=$(read_summary Irreversible | tail -n 1)
+  read_reports effect '"\(.subject) \(.effect) \(.text)"' | jq_format_effects -Rnr --argjson all "${all}"
+  irreversible=$(read_reports irreversible | tail -n 1)
   if [[ -n "${irreversible}" ]]; then printf '\nCannot be undone: %s\n' "${irreversible}"; else echo; fi
 } >&3
 
@@ -1212,14 +883,14 @@ show_effects() {
 ask_to_apply() {
   local script="$1" role="$2"
   local hosts question typed
-  hosts=$(read_summary 'Hosts to remove')
+  hosts=$(read_reports removal .hosts)
   question=$(get_confirmation_question "${role}" "${hosts}")
   echo 'Type show to see every node and command, or no to stop here. Stopping is safe.' >&3
   while read -rt 3600 -p "${question}? Type ${hosts:-yes}: " typed; do
     if has_same_items "${typed}" "${hosts:-yes}"; then
       return
     elif [[ "${typed}" == 'show' ]]; then
-      read_summary Detail >&3
+      read_reports detail >&3
       if [[ "${role}" == 'prepare' ]]; then show_changes_of_phases_2_to_4; fi
       show_effects true
     elif is_answer_no "${typed}"; then
@@ -1298,16 +969,17 @@ list_plan_options() {
 # After the dry run of phase 1, asks the operator about fencing and a network partition where necessary. Then adds the
 # restore plan's effects to the summary file, from which the confirmation prompt shows them.
 present_restore_plan() {
-  local plan="${OPTIONS[--plan]:-/dev/fd/7}" effects irreversible
+  local plan="${OPTIONS[--plan]:-/dev/fd/7}" subject effect text irreversible
   if [[ -z "${OPTIONS['--save-plan']:-}" ]]; then ask_about_fencing; fi
   if [[ -z "${OPTIONS[--plan]:-}" ]] && is_interactive && is_true .asksAboutPartition "${plan}"; then
     ask_about_partition
     add_partition_answer_to_plan
   fi
-  effects=$(list_restore_effects "${plan}" | sed 's/^/Effect: /')
+  list_restore_effects "${plan}" | while read -r subject effect text; do
+    add_to_summary effect subject="${subject}" effect="${effect}" text="${text}"
+  done
   irreversible=$(describe_irreversible_restore_effects "${plan}")
-  add_to_summary "${effects}"
-  add_to_summary "Irreversible: ${irreversible}"
+  add_to_summary irreversible text="${irreversible}"
   IS_PLAN_SHOWN='yes'
 }
 
@@ -1398,20 +1070,17 @@ load_local_etcd_login() {
   load_credentials "${DATA_DIR_OF["${HOST}"]}" || true
 }
 
-# Reads the state of the cluster into these variables, from which `decide` chooses the next step:
+# Reads the state of the cluster into these variables, which get_state puts into the state document:
 #   REGISTERED_HOSTS   the hosts that the API lists; empty if the cluster does not answer
 #   DOWN_HOSTS         the registered hosts whose state in the API is unreachable or unknown
 #   JOINED_HOSTS       the servers that are voting members
 #   ABSENT_VOTERS      the voting members that are down and only need to be started; used only in interactive runs
 #   CLIENTS_WITHOUT_OLD_DATA  the removed client hosts whose new machines are ready to join
-#   WAITING_CLIENTS    the client hosts with a quarantined instance
-#   RETIRED_HOSTS      the hosts that no machine will replace
 #   SERVERS_TO_SET_UP  the new servers that lack the backups and monitoring that the old ones had
-#   UNRESTORED         the databases that are waiting for a restore; `?` if that could not be read
 #   HAS_CREDENTIALS    yes or no: whether this machine has intact credentials
 #   CREDENTIAL_DAMAGE  what is wrong with its credentials, if it has damaged ones
-#   LACKS_INSTANCES    yes, maybe or no: whether the re-add script has database instances to add back
 #   HELD_SCOPES        the database nodes whose promotion is blocked by a hold
+#   NODES              the state of each database node, as JSON
 #   IS_API_DOWN        yes if the API is known to be down, as opposed to a request that merely failed
 #   IS_ANNOUNCED       yes or no: whether etcd has a record of a recovery with this bundle
 #   INCIDENT           how far that recovery has come, as saved in etcd: see get_recovery_status_from_etcd
@@ -1419,10 +1088,8 @@ load_local_etcd_login() {
 #   RECORDS            the recovery's keys in etcd (see read_etcd_database_state); empty on a host that cannot log in
 #   IS_ETCD_UNREAD     yes if this host has credentials, but etcd did not answer or rejected them
 observe_cluster() {
-  local summary recovery_id incident set_up
-  REGISTERED_HOSTS='' DOWN_HOSTS='' JOINED_HOSTS='' RETIRED_HOSTS='' WAITING_CLIENTS='' HELD_SCOPES='' RECORDS=''
-  IS_ETCD_UNREAD='no' SERVERS_TO_SET_UP='' SET_UP_STATE='' OTHER_BUNDLE_RECOVERY=''
-  HAS_CREDENTIALS='no' LACKS_INSTANCES='no' UNRESTORED='?' IS_API_DOWN='yes' IS_ANNOUNCED='no' INCIDENT='' CLIENTS_WITHOUT_OLD_DATA=''
+  forget_cluster_state
+  OBSERVED_AT=$(get_uptime)
   CREDENTIAL_DAMAGE=$(describe_damaged_credentials "${DATA_DIR_OF["${HOST}"]}")
   if has_generated_config "${DATA_DIR_OF["${HOST}"]}" && [[ -z "${CREDENTIAL_DAMAGE}" ]]; then HAS_CREDENTIALS='yes'; fi
   if is_api_down; then return 0; fi
@@ -1435,19 +1102,40 @@ observe_cluster() {
   if [[ -n "${ETCDCTL_USER}" && -z "${CREDENTIAL_DAMAGE}" ]] && is_registered "${HOST}"; then
     RECORDS=$(read_etcd_database_state 2>/dev/null 3>&2) || { has_exit_status 75 || abort && IS_ETCD_UNREAD='yes'; }
   fi
-  if [[ -n "${RECORDS}" ]]; then
-    summary=$(jq_summarize_records -r --arg registered "${REGISTERED_HOSTS}" --arg servers "${SERVERS[*]}" \
-      <<<"${RECORDS}")
-    IFS=';' read -r WAITING_CLIENTS RETIRED_HOSTS UNRESTORED HELD_SCOPES LACKS_INSTANCES recovery_id incident set_up \
-      <<<"${summary}"
-    if is_recovery_of_this_bundle "${recovery_id}"; then IS_ANNOUNCED='yes' INCIDENT="${incident}"; fi
-    if [[ "${recovery_id}" == "${CLUSTER}-${RECOVERY_HOST}"-* && "${incident}" =~ ^(open|checked) ]] \
-      && is_recovery_of_other_bundle "${recovery_id}"; then
-      OTHER_BUNDLE_RECOVERY="${recovery_id}"
-    fi
-    observe_missing_timers "${set_up}"
+  if [[ -n "${RECORDS}" ]]; then observe_records; fi
+}
+
+forget_cluster_state() {
+  REGISTERED_HOSTS='' DOWN_HOSTS='' JOINED_HOSTS='' CLIENTS_WITHOUT_OLD_DATA='' SERVERS_TO_SET_UP='' SET_UP_STATE=''
+  HAS_CREDENTIALS='no' CREDENTIAL_DAMAGE='' HELD_SCOPES='' NODES='[]' IS_API_DOWN='yes' IS_ANNOUNCED='no' INCIDENT=''
+  OTHER_BUNDLE_RECOVERY='' RECORDS='' IS_ETCD_UNREAD='no'
+}
+
+# Sets those variables of observe_cluster that come from RECORDS.
+observe_records() {
+  local summary patroni_hosts recovery_id incident set_up host suspects='' silent
+  summary=$(jq_summarize_records -r <<<"${RECORDS}")
+  IFS=';' read -r HELD_SCOPES patroni_hosts recovery_id incident set_up <<<"${summary}"
+  if is_recovery_of_this_bundle "${recovery_id}"; then IS_ANNOUNCED='yes' INCIDENT="${incident}"; fi
+  if [[ "${recovery_id}" == "${CLUSTER}-${RECOVERY_HOST}"-* && "${incident}" =~ ^(open|checked) ]] \
+    && is_recovery_of_other_bundle "${recovery_id}"; then
+    OTHER_BUNDLE_RECOVERY="${recovery_id}"
   fi
-  if [[ "${LACKS_INSTANCES}" == 'no' ]] && may_need_instances_re_added; then LACKS_INSTANCES='maybe'; fi
+  observe_missing_timers "${set_up}"
+  # Postgres keeps running while the Control Plane of its host is down, so only that machine's silence shows an outage.
+  for host in ${DOWN_HOSTS}; do
+    if is_listed "${host}" "${patroni_hosts}" && is_one_of "${host}" "${HOSTS[@]}"; then suspects+=" ${host}"; fi
+  done
+  silent=$(list_unresponsive_hosts "${suspects}")
+  NODES=$(list_nodes "${RECORDS}" "${silent}")
+}
+
+# Brings NODES up to date for the table at the end of a run, which may have waited for the operator or for a dry run.
+observe_nodes_for_table() {
+  local now
+  now=$(get_uptime)
+  if ((now - OBSERVED_AT > 10)); then observe_cluster; fi
+  if [[ -z "${RECORDS}" ]]; then NODES=$(list_local_nodes "${DATA_DIR_OF["${HOST}"]}"); fi
 }
 
 # Succeeds if the recovery host's API is down. To find out quickly, this asks etcd whether it has a leader. A request to
@@ -1663,9 +1351,9 @@ confirm_changed_decisions() {
     if ! is_host_still_missing "${host}"; then
       continue
     elif [[ -n "${LOST_HOST_ACTION_OF["${host}"]:-}" ]]; then
-      add_to_summary "Effect: ${host} given-up is no longer waited for. Removing it is a later decision"
+      add_to_summary effect subject="${host}" effect=given-up text='is no longer waited for. Removing it is a later decision'
     elif is_listed "${host}" "${saved//=/ }"; then
-      add_to_summary "Effect: ${host} expected is expected to return after all"
+      add_to_summary effect subject="${host}" effect=expected text='is expected to return after all'
     fi
   done
   if ! may_apply_without_asking decision; then confirm_script 'The decision' decision; fi
@@ -1763,7 +1451,7 @@ list_hosts_that_are_down() {
 has_requested_option() {
   local flag="$1"
   local requested
-  requested=$(read_summary Request | cut -d ' ' -f 1) || abort
+  requested=$(read_reports request .flag) || abort
   is_listed "${flag}" "${requested}"
 }
 
@@ -1771,7 +1459,7 @@ has_requested_option() {
 ask_for_backup() {
   local suggestion path
   if has_requested_option --from; then
-    suggestion=$(read_summary Request | sed -n 's/^--from //p')
+    suggestion=$(read_reports request 'select(.flag == "--from").suggestion')
     path=$(ask_for_file 'The backup to restore' "${suggestion}" "${CALLER_DIR}")
     record_answer --from "${path}"
   elif has_requested_option --identity; then
@@ -1784,7 +1472,7 @@ ask_for_backup() {
 # Asks the operator to confirm that the servers which do not answer are fenced: powered off or isolated.
 ask_about_fencing() {
   local servers
-  servers=$(read_summary Request | sed -n 's/^--fenced //p')
+  servers=$(read_reports request 'select(.flag == "--fenced").suggestion')
   if [[ -n "${servers}" ]]; then
     confirm_fencing "${servers}" 'run bash recover.sh again'
     record_answer --fenced "${servers// /,}"
@@ -1808,6 +1496,8 @@ observe_missing_timers() {
   done
 }
 
+is_this_host_missing_timers() { is_listed "${HOST}" "${SERVERS_TO_SET_UP}"; }
+
 # Installs this server's backup and monitoring timers. That can fail, for example if the new machine cannot log in to
 # the off-host backup target yet. The run goes on anyway, because the operator still has to learn where to continue.
 set_up_this_server() {
@@ -1818,7 +1508,7 @@ set_up_this_server() {
     info "Correct the problem above, then run bash recover.sh on ${HOST} again. If this host should have no backup and monitoring timers, run instead: bash ${PWD@Q}/${script} --host ${HOST} --apply --remove"
   else
     COMPLETED_STEPS+=("set up its backups and monitoring")
-    add_to_summary "Reminder: to rehearse a recovery from the new backup now, and not within a week, run on ${HOST}: bash set-up.sh --apply"
+    remind "to rehearse a recovery from the new backup now, and not within a week, run on ${HOST}: bash set-up.sh --apply"
   fi
 }
 
@@ -1827,7 +1517,7 @@ set_up_this_server() {
 remind_to_set_up_new_machine() {
   if [[ -z "${RECORDS}" || -n "${SET_UP_STATE}" ]] || has_backup_timer; then return 0; fi
   if has_ever_recorded_step joining || has_ever_recorded_step new-machine; then
-    info "Reminder: ${HOST} has no timers for backups and monitoring. Unless cron runs those, run here: bash set-up.sh --apply"
+    remind "${HOST} has no timers for backups and monitoring. Unless cron runs those, run here: bash set-up.sh --apply"
   fi
 }
 
@@ -1897,8 +1587,8 @@ advise_on_damaged_credentials() {
 # Succeeds if this run is unattended and has done nothing, because a step on another host must come first. The caller
 # then exits with an error, so that automation knows to retry.
 is_unattended_run_blocked() {
-  is_unattended && [[ "${MUST_HAND_OVER}" == 'yes' && -z "${LAST_APPLIED}${REQUESTS}" ]] \
-    && ! is_replacement_machine "${HOST}"
+  [[ -n "${OPTIONS[--yes]:-}" && "${IS_BLOCKED}" == 'true' && -z "${LAST_APPLIED}${REQUESTS}" ]] \
+    && ! is_status_only && ! is_replacement_machine "${HOST}"
 }
 
 # Ends the run, and tells the operator which command to run next on this host.
@@ -1916,6 +1606,15 @@ finish_with_next_step_here() {
     options+=$(get_removal_options)
   fi
   finish 3 here "Next: ${due}here on ${HOST}, run: bash recover.sh${options}" "${script}"
+}
+
+# Succeeds if the operator has yet to confirm the removal of some permanently lost host.
+has_unconfirmed_removal() {
+  local host
+  for host in "${!LOST_HOST_ACTION_OF[@]}"; do
+    if is_host_still_missing "${host}" && ! is_removal_confirmed "${host}"; then return 0; fi
+  done
+  return 1
 }
 
 # Tells the operator to power on a host that has not returned, and what to do if the host is lost for good.
@@ -1988,61 +1687,6 @@ record_completed_step() {
   if ! is_one_of "${achievement}" "${COMPLETED_STEPS[@]}"; then COMPLETED_STEPS+=("${achievement}"); fi
 }
 
-# Prints what this run has done, and the most recent state of the cluster and databases that its scripts have reported.
-print_summary() {
-  local achieved cluster databases reminder
-  echo >&3 || true
-  if ((${#COMPLETED_STEPS[@]} > 0)); then
-    printf -v achieved ', %s' "${COMPLETED_STEPS[@]}"
-    info "Done: ${achieved#, }"
-  fi
-  report_dropped_nodes
-  if [[ -z "${REGISTERED_HOSTS:-}" ]]; then return; fi
-  cluster=$(sed -n 's/^Cluster: //p' /dev/fd/8 | tail -n 1)
-  databases=$(sed -n 's/^Databases: //p' /dev/fd/8 | tail -n 1)
-  if [[ -z "${databases}" ]] && { ! is_status_only || [[ -n "${HELD_SCOPES}" ]]; }; then
-    databases="not verified by this run${HELD_SCOPES:+. Without a primary: ${HELD_SCOPES}}"
-  fi
-  info "Cluster: the API is up${cluster:+; ${cluster}}"
-  if [[ -n "${databases}" ]]; then info "Databases: ${databases}"; fi
-  report_closed_nodes
-  remind_to_set_up_new_machine
-  sed -n '/^Reminder: /p' /dev/fd/8 | sort -u | sort -V | while IFS= read -r reminder; do info "${reminder}"; done
-}
-
-# Reports what this run has dropped from the databases. An unfinished update is reported as "possibly dropped", because
-# the Control Plane continues an update even after the script that sent it has stopped.
-report_dropped_nodes() {
-  local dropped unfinished
-  dropped=$(sed -n 's/^Dropped: \(.\)/\1/p' /dev/fd/8 | sort -u | sort -V | join_and_shorten_lines)
-  unfinished=$(sed -nE 's/^Dropp(ing|ed): (.)/\2/p' /dev/fd/8 | sort -V | uniq -u | join_and_shorten_lines)
-  if [[ -n "${dropped}" ]]; then info "Dropped: ${dropped}"; fi
-  if [[ -n "${unfinished}" ]]; then info "Possibly dropped, by an unfinished update: ${unfinished}"; fi
-}
-
-# Joins the lines on stdin into one list, and shortens that list if it is long.
-join_and_shorten_lines() {
-  local -a lines
-  mapfile -t lines
-  print_shortened_list "${lines[@]}"
-}
-
-# Lists the new database nodes that still reject clients.
-report_closed_nodes() {
-  local file nodes
-  for file in "${DATA_DIR_OF["${HOST}"]}"/plan-recovery/closed/*; do
-    if [[ ! -f "${file}" ]]; then continue; fi
-    nodes=$(paste -sd , -- "${file}")
-    info "Closed to clients: ${file##*/}:${nodes//,/, ${file##*/}:}"
-  done
-}
-
-# Prints the saved result of each database's last row comparison, as JSON. Omits the databases without findings.
-get_repair_plans() {
-  jq -nc 'input.verdicts | map(select(.findings != []) | {(.database): {changes, plan_id, questions, findings}}) | add // {}' \
-    <<<"${RECORDS}" 2>/dev/null
-}
-
 # Suggests what to try if a step keeps failing, because the script's own advice is often just to run it again.
 suggest_fix_for_repeated_failure() {
   local role="$1"
@@ -2075,7 +1719,7 @@ suggest_fix_for_repeated_failure() {
 has_failed_twice() {
   local log="${DATA_DIR_OF["${HOST}"]}/plan-recovery/log" error repeated
   [[ -e "${log}" ]] || return
-  error=$(read_summary Error | tail -n 1 | tr -d 0-9 | cut -c -120) || abort
+  error=$(read_reports error | tail -n 1 | tr -d 0-9 | cut -c -120) || abort
   repeated=$(sed -n 's/.*  ERROR: //p' "${log}" | tail -n 8 | tr -d 0-9 | cut -c -120 | sort | uniq -d) || abort
   [[ -n "${error}" ]] && has_match -xF -- "${error}" <<<"${repeated}"
 }
@@ -2115,26 +1759,20 @@ finish_with_recovery_result() {
 # Ends the run if a host has failed, or a warning about missing rows has been saved, since the last verification. Only
 # the recovery host verifies the cluster in every run. Other hosts read the result from etcd, which may be months old.
 stop_if_verification_is_outdated() {
-  local now health
+  local now health state
   local -a registered
   mapfile -t registered <<<"${REGISTERED_HOSTS}"
   now=$(date +%s)
   # A host sends a heartbeat every 15 s. One that has missed its heartbeat must answer on its API instead.
   health=$(probe_health_of_hosts "$((now - 20))" "${registered[@]}") || health='the API has stopped answering'
+  state=$(get_state)
   if [[ "${health}" != 'healthy' ]]; then
     finish 75 stopped "The cluster is not healthy: ${health}. If a host is down, start it. If that does not help, run bash recover.sh on ${RECOVERY_HOST}."
-  elif has_open_warnings; then
+  elif is_true '.findings != []' <<<"${state}"; then
     info 'A warning about missing rows has been saved since the last verification'
     ROW=$(find_script_row "${RECOVERY_HOST}" verify)
     continue_on_other_host "${ROW}"
   fi
-}
-
-# Succeeds if etcd has a warning about missing rows that nobody has accepted, for a database that still exists.
-has_open_warnings() {
-  # shellcheck disable=SC2016  # a jq variable
-  is_true '[.instances[].database] as $databases | .repairs + (.warnings | map_values(select(.accepted_in == "")))
-    | any(keys[]; IN(split("/")[0]; $databases[]))' <<<"${RECORDS}"
 }
 
 report_old_cluster() {
@@ -2153,42 +1791,34 @@ finish_after_interrupt() {
   finish "${status}" stopped 'Interrupted. To continue, run the same command again.'
 }
 
-# Ends the run: prints the summary and the final message (and JSON, with --json), and exits.
+# Ends the run: prints the summary and the final message (and JSON, with --json), and exits. jq_conclude renders all of
+# those from the state document, and may turn status 0 into 3.
 finish() {
   local status="$1" state="$2" text="$3" next_script="${4:-}" next_host="${5:-${HOST}}"
-  local undecided left moved statuses repairs='{}'
-  undecided=$(get_databases_awaiting_decision "${INCIDENT:-}")
-  # Exit with status 3 instead of 0 while a database awaits the operator's decision on the recovery host. This applies
-  # even if the next step is on another host.
-  if [[ -n "${undecided}" && "${status} ${HOST}" == "0 ${RECOVERY_HOST}" ]]; then
-    status=3
-    LEFT+=("your decision on ${undecided}")
-  fi
-  if ((status == 0)) && is_this_host_missing_timers; then
-    status=3
-    LEFT+=("setting up ${HOST}")
-  fi
+  local moved ending finished completed conclusion result line
   if [[ -n "${OPTIONS['--save-plan']:-}" && "${IS_PLAN_SHOWN}" == 'no' ]] && ((status == 0 || status == 3)); then
     status=78
     info "No restore plan was saved, because phase 1 is not the next step on ${HOST}"
   fi
-  left=$(printf '%s\n' "${LEFT[@]}")
   if [[ "${state}" == 'stopped' ]] && has_moved "${RECOVERY_HOST}"; then
     moved=$(get_moved_option '')
     info "When you run recover.sh on any other host, add:${moved}"
   fi
-  print_summary
-  if [[ -n "${left}" ]] && ! is_status_only; then info "Left to do: ${left//$'\n'/; }"; fi
-  info "${text}"
-  if [[ -n "${OPTIONS[--json]:-}" ]]; then
-    if [[ -n "${REGISTERED_HOSTS:-}" ]]; then repairs=$(get_repair_plans) || repairs='null'; fi
-    statuses=$(sed -n 's/^Statuses: //p' /dev/fd/8 | tail -n 1)
-    jq --argjson databases "${statuses:-null}" --arg plan "${CLUSTER}-${RECOVERY_HOST}" --arg host "${HOST}" --arg state "${state}" --arg text "${text}" --arg left "${left}" \
-      --arg script "${next_script}" --arg next_host "${next_host}" --arg address "${ADDRESSES_OF["${next_host}"]%% *}" \
-      '{format: "recover/1", $plan, $host, $state, $text, done: $ARGS.positional, left: ($left / "\n"),
-        next: (if $script == "" then null else {$script, host: $next_host, $address} end),
-        $databases, repairs: .}' --args -- "${FINISHED[@]}" <<<"${repairs}"
-  fi
+  # An interrupted run ends at once, and so without the table of nodes.
+  if ((status > 128)); then NODES='[]'; else observe_nodes_for_table; fi
+  remind_to_set_up_new_machine
+  ending=$(format_json_object status="${status}" state="${state}" text="${text}" plan="${CLUSTER}-${RECOVERY_HOST}" \
+    script="${next_script}" host="${next_host}" address="${ADDRESSES_OF["${next_host}"]%% *}")
+  printf -v finished '%s\n' "${FINISHED[@]}"
+  printf -v completed '%s\n' "${COMPLETED_STEPS[@]}"
+  conclusion=$(get_state | jq_conclude -r --argjson ending "${ending}" --argjson left "${LEFT}" \
+    --arg finished "${finished}" --arg completed "${completed}" --rawfile reports /dev/fd/8)
+  echo >&3 || true
+  {
+    read -r status && read -r result
+    while IFS= read -r line; do info "${line}"; done
+  } <<<"${conclusion}"
+  if [[ -n "${OPTIONS[--json]:-}" ]]; then jq . <<<"${result}"; fi
   exit "${status}"
 }
 
@@ -2196,73 +1826,14 @@ finish() {
 
 # Prints the "Done so far" and "Unfinished" lines of --status.
 report_progress() {
-  local finished left
-  if ! is_cluster_up && [[ "${HOST}" != "${RECOVERY_HOST}" ]]; then return; fi
-  if [[ "${HOST}" == "${RECOVERY_HOST}" ]] && needs_quorum_restore \
-    && ! is_listed start "${FINISHED_PHASES}" && ! is_healthy_without_recovery; then
-    finished=$(list_finished_phases | tail -n 1)
-    left='restoring quorum, and all later steps'
-    if [[ "${NEEDS_FORCE_NEW_CLUSTER}" == 'yes' ]]; then left="forcing a new Swarm cluster; ${left}"; fi
-  elif [[ "${IS_ANNOUNCED}" == 'yes' ]]; then
-    finished=$(list_finished_tasks | join_lines)
-    left=$(list_unfinished_tasks | join_lines)
-  else
-    return 0
-  fi
-  info "Done so far: ${finished:-nothing on ${HOST}}"
-  info "Unfinished: ${left:-nothing}"
-}
-
-join_lines() { paste -sd ';' | sed 's/;/; /g'; }
-
-# Prints a line for each of phases 1 to 3 that has finished, while quorum is being restored. If the cluster has gone
-# down again after phase 4, prints nothing, because all phases then have to run again.
-list_finished_phases() {
-  local role phase=0
-  if ! is_restoring_etcd; then return 0; fi
-  for role in prepare restore rewrite; do
-    if has_recorded_step "${role}"; then echo "$((++phase)) of the 4 phases that restore quorum"; fi
-  done
-}
-
-# Prints what the recovery has achieved so far, one phrase per line, for --status.
-list_finished_tasks() {
-  local host
-  echo "etcd has quorum with ${JOINED_HOSTS//[,$'\n']/, }"
-  for host in "${HOSTS[@]}"; do
-    if is_removed "${host}"; then echo "${host} is removed"; fi
-  done
-  if is_cluster_verified "${INCIDENT}"; then echo 'the cluster is verified'; fi
-}
-
-# Prints what the recovery still has to do, one phrase per line, for --status.
-list_unfinished_tasks() {
-  local host row when awaited scope undecided saved
+  local saved role line phases=0
   saved=$(get_saved_host_decisions)
-  if [[ "${NEEDS_FORCE_NEW_CLUSTER}" == 'yes' ]]; then echo 'forcing a new Swarm cluster'; fi
-  for host in ${REGISTERED_HOSTS}; do
-    row=$(find_script_row "${host}" remove)
-    read -r _ _ _ _ when _ <<<"${row}"
-    if is_lost_for_good "${host}" && is_listed "${host}=${LOST_HOST_ACTION_OF["${host}"]}" "${saved}"; then
-      echo "removing ${host}, which must stay off (confirmed: ${LOST_HOST_ACTION_OF["${host}"]})"
-    elif is_host_to_be_removed "${host}" "${when}" && is_script_pending remove "${host}"; then
-      echo "removing ${host}"
-    elif ! is_host_up "${host}"; then
-      echo "bringing ${host} back"
-    fi
+  # If the cluster has gone down again after phase 4, no phase counts, because all of them have to run again.
+  for role in prepare restore rewrite; do
+    if is_restoring_etcd && has_recorded_step "${role}"; then phases=$((phases + 1)); fi
   done
-  awaited=$(list_unreplaced_hosts)
-  for host in ${awaited}; do echo "replacing ${host}"; done
-  for host in ${SERVERS_TO_SET_UP}; do echo "setting up ${host}"; done
-  for host in ${WAITING_CLIENTS}; do echo "checking the instances on ${host}"; done
-  for scope in ${HELD_SCOPES}; do echo "giving ${scope} a primary"; done
-  if is_script_pending re-add; then echo 'updating the databases'; fi
-  undecided=$(get_databases_awaiting_decision "${INCIDENT}")
-  if [[ -n "${undecided}" ]]; then
-    echo "your decision on ${undecided}"
-  elif is_script_pending verify; then
-    echo 'verification'
-  fi
+  get_state | jq_describe_progress -r --arg saved "${saved}" --argjson phases "${phases}" \
+    | while IFS= read -r line; do info "${line}"; done
 }
 
 # Dry-runs a script for --status, and returns its exit status. Hides the script's output, except for errors, the results
@@ -2272,16 +1843,16 @@ dry_run_script_quietly() {
   local output errors error verdict label='ERROR' status=0
   if can_skip_dry_run "${role}"; then return 3; fi
   output=$(start_script "${script}" "${flags}" </dev/null 2>&1) || status=$?
-  errors=$(read_summary Error) || abort
+  errors=$(read_reports error) || abort
   # Statuses 130, 137 and 143 mean that a signal ended the script, which handle_script_failure reports.
   if ! is_one_of "${status}" 0 3 130 137 143 && ! is_die_exit_status "${status}" && [[ -z "${errors}" ]]; then
     die 75 "could not check ${script} (status ${status}), so the next step is not known" 'run this script again'
   fi
-  verdict=$(read_summary Databases) || abort
+  verdict=$(list_reports databases) || abort
   if ((status == 78)) || [[ "${status}:${verdict}" == 75:?* || "${HAS_CREDENTIALS}" == 'no' ]]; then
     label='Found' # --status reports a refusal, a database problem or a new machine as a finding, not an error
   fi
-  if ! is_one_of "${status}" 0 3; then REMEDY=$(read_summary Remedy | sed -n '$s/this script/recover.sh/g; $p') || abort; fi
+  if ! is_one_of "${status}" 0 3; then REMEDY=$(read_reports error .fix | sed -n '$s/this script/recover.sh/g; $p') || abort; fi
   if is_one_of "${role}" verify promote; then
     sed -E '/^$|  (Part: |ERROR: |Fix: |Already done$)|: dry run$/d' <<<"${output}" >&3 || abort
   fi
@@ -2295,14 +1866,12 @@ dry_run_script_quietly() {
 # --json the dry run is never skipped, because automation relies on its preflight checks.
 can_skip_dry_run() {
   local role="$1"
-  local subject
-  read -r _ _ _ subject _ <<<"${ROW:-}"
   if [[ -n "${OPTIONS[--json]:-}${REQUESTS}" ]]; then return 1; fi
   case "${role}" in
     prepare) is_recovery_in_state begun restored ;;
     start) is_restoring_etcd ;;
-    reattach | remove | client-restart) [[ "${IS_ANNOUNCED}" == 'yes' ]] && is_script_pending "${role}" "${subject}" ;;
-    join | client-clear) is_removed "${HOST}" && is_script_pending "${role}" "${HOST}" ;;
+    reattach | remove | client-restart) [[ "${IS_ANNOUNCED}" == 'yes' && "${IS_PENDING}" == 'true' ]] ;;
+    join | client-clear) is_removed "${HOST}" && [[ "${IS_PENDING}" == 'true' ]] ;;
     *) false ;;
   esac
 }
@@ -2834,7 +2403,7 @@ ask_about_partition() {
 # == restore-plan.sh
 # The restore plan lists everything that phases 1 to 4 will do. check.sh writes it, and phase 1 stores it in RUN_DIR.
 
-# Exits unless any file named by --save-plan can be created, is empty, or is an earlier restore plan.
+# Exits unless any file named by --save-plan can be created, or is empty. Somebody may have approved an earlier plan there.
 require_writable_plan_file() {
   local file="${OPTIONS['--save-plan']:-}"
   if [[ -z "${file}" ]]; then
@@ -2843,8 +2412,8 @@ require_writable_plan_file() {
     if [[ ! -d "${file%/*}/" || ! -w "${file%/*}/" ]]; then
       die 64 "cannot create ${file}" 'give --save-plan a file in a writable directory'
     fi
-  elif [[ ! -f "${file}" ]] || { [[ -s "${file}" ]] && ! has_match -m 1 -E '"format": ?"restore-plan/1"' -- "${file}"; }; then
-    die 64 "${file} exists, and is not a restore plan" 'give --save-plan another file name'
+  elif [[ ! -f "${file}" || -s "${file}" ]]; then
+    die 64 "${file} exists already" 'give --save-plan another file name'
   fi
 }
 
@@ -3258,7 +2827,7 @@ probe_swarm_leader() {
 # == records.sh
 # Reads what etcd stores about databases. Each node of a database is one Patroni cluster, which Patroni calls a scope.
 
-die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
+die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD:-}}" 'run this script again in a minute'; }
 
 # Prints the databases' state in etcd as one JSON object (see jq_decode_records), or exits. It has the recovery's keys,
 # Patroni's keys and the Control Plane's instances, all at one revision. Arguments are further key prefixes to read.
@@ -3364,32 +2933,24 @@ jq_decode_records() {
       | select($record.created_at == .created_at) | . + $record]' "$@"
 }
 
-# ==== 20. Questions for the operator ==================================================================================
+# ==== 23. The next step ===============================================================================================
+# recover.sh puts all that it has observed into one JSON document. These jq programs choose the next step from that
+# document, and render the progress, the summary and the exit status. They read nothing else, and change nothing.
 
 # == summarize-records.jq
 
 # Summarizes the recovery's records in etcd for recover.sh. Reads the result of read_etcd_database_state, and prints
-# eight fields, separated by semicolons:
-#   1   the client hosts that have a quarantined instance
-#   2   the retired hosts, which no machine will replace
-#   3   the databases that are waiting to be restored
-#   4   the held database nodes, whose promotion is blocked
-#   5   whether the re-add script has to restore anything that a removed host had: yes, maybe or no
-#   6   the ID of the latest recovery
-#   7   the value of the key plan-recovery/incident, which says how far that recovery has come
-#   8   HOST=STATE for each server whose backup timers have a recorded state: see save_timer_state
+# five fields, separated by semicolons:
+#   1   the held database nodes, whose promotion is blocked
+#   2   the hosts on which a Patroni seems to run
+#   3   the ID of the latest recovery
+#   4   the value of the key plan-recovery/incident, which says how far that recovery has come
+#   5   HOST=STATE for each server whose backup timers have a recorded state: see save_timer_state
 jq_summarize_records() {
   jq '
-    def includes_registered_host: any(.[]; IN($registered / "\n" | .[]));
-    # Whether the re-add script still has work to do for one database, to restore what removed hosts had.
-    def has_work: .lost_hosts[0] or .copied[0] or .closed[0] or .first_backups[0] or (.hosts | keys | includes_registered_host)
-      or (.voters and ($servers / " " - .voters | includes_registered_host));
-
-    [([.quarantine[].host] - $servers / " " | unique), (.retired, .restore, .holds | keys),
-      # Field 5: whether the re-add script has work left. A deleted database gives "maybe", because the operator
-      # may still want to restore it from the spec that etcd has kept.
-      [if any(.removed[]; has_work) or .restore != {} then "yes" elif any(.removed[]; .deleted) then "maybe" else "no" end],
-      [.recovery], [.incident], [.["set-up"] | to_entries[] | "\(.key)=\(.value)"]]
+    .patroni as $keys
+    | [(.holds | keys), ([.instances[] | select($keys["\(.scope)/members/\(.id)"]).host] | unique), [.recovery], [.incident],
+      [.["set-up"] | to_entries[] | "\(.key)=\(.value)"]]
     | map(join(" ")) | join(";")' "$@"
 }
 
@@ -3493,50 +3054,94 @@ is_missing_timers() {
   [[ "${state}" == 'pending' ]] || { [[ "${state}" == 'installed' ]] && ! has_backup_timer; }
 }
 
-# ==== 5. State ========================================================================================================
+# ==== 22. The table of nodes ==========================================================================================
+# Tells the operator which applications can write: whether each database node is writable, read-only or down, where its
+# primary and replicas run, and what it waits for. Reads Patroni's keys in etcd, or else asks the Patronis on this host.
 
-# == steps.sh
-# The record of finished steps: the file `steps` in a recovery's directory. It lets an interrupted script continue.
-# Each line is `STEP TIME [RESULT]`, or `STEP forgotten` if the step has to run again. A later line replaces an earlier
-# one. A script that finishes is recorded under the name of its job, such as `restore`.
+# == nodes.sh
 
-# Succeeds if the record has the given step.
-has_recorded_step() {
-  local name="$1"
-  local -A RECORDED
-  load_step_record || abort
-  [[ -n "${RECORDED["${name}"]:-}" ]]
+# Prints a JSON array with an object for each database node: see jq_list_nodes. The argument `records` is the result of
+# read_etcd_database_state. `silent_hosts` lists the hosts whose machines do not answer. Patroni's keys outlive such a
+# host by 30 s, and a restore renews them.
+list_nodes() {
+  local records="$1" silent_hosts="$2"
+  jq_list_nodes -c --arg silent "${silent_hosts}" --arg planned_retirements "${PLANNED_RETIREMENTS}" <<<"${records}"
 }
 
-# Reads the record in RUN_DIR into RECORDED, which maps each step to `TIME [RESULT]`. The caller declares that array.
-load_step_record() {
-  local name='' entry
-  RECORDED=()
-  load_steps_of_earlier_release || return
-  if [[ ! -e "${RUN_DIR}/steps" ]]; then return 0; fi
-  # bash takes a read error for the end of the file, so cat has to tell the two apart.
-  if ! read -r _ 2>/dev/null <"${RUN_DIR}/steps"; then cat -- "${RUN_DIR}/steps" >/dev/null || return; fi
-  while read -r name entry || [[ -n "${name}" ]]; do
-    case "${entry}" in
-      '') ;; # a power cut has torn this line
-      [0-9]*) RECORDED["${name}"]="${entry}" ;;
-      *) RECORDED["${name}"]='' ;;
-    esac
-  done <"${RUN_DIR}/steps"
+# Like list_nodes, but without etcd, and so only for the nodes that have an instance on this host.
+list_local_nodes() (
+  local data_directory="$1"
+  local instances
+  if [[ -d "${data_directory}" ]]; then cd -- "${data_directory}"; fi
+  instances=$(list_local_instances)
+  if [[ -z "${instances}" ]]; then echo '[]' && return; fi
+  query_each_in_parallel "${instances// /,}" describe_local_instance | jq_list_local_nodes -Rnc --arg host "${HOST}"
+)
+
+# Prints "NODE ANSWER" for an instance on this host. ANSWER is what its Patroni says, `{}` if that Patroni is not
+# running, or nothing if it could not be asked. The argument is NODE,INSTANCE,PORT.
+describe_local_instance() {
+  local entry="$1"
+  local scope instance port answer status=0 refused=7
+  IFS=, read -r scope instance port <<<"${entry}"
+  answer=$(request_local_patroni "${instance}" "http://127.0.0.1:${port}/patroni" 2>/dev/null) || status=$?
+  if ((status == refused)); then answer='{}'; fi
+  echo "${scope} ${answer//$'\n'/ }"
 }
 
-# Earlier releases left one file for each step, such as 05-remove-host-2-on-host-1.sh.done. Adds those steps to RECORDED.
-load_steps_of_earlier_release() {
-  local file name
-  local -A new_name_of=([clear]='client-clear' [restart]='client-restart' ['start-clients']='clients'
-    [returned]='reattach' [closed]='verify')
-  for file in "${RUN_DIR}"/{*.sh.done,started,cleared,joining,returned,closed,superseded,quorum-intact} \
-    "${RUN_DIR}"/{new-machine,new-node,deploying,from-backup}; do
-    if [[ ! -e "${file}" ]]; then continue; fi
-    name="${file##*/}"
-    if [[ "${name}" =~ ^([0-9]+-)?(.+)-on-"${HOST:-}"\.sh\.done$ ]]; then name="${BASH_REMATCH[2]}"; fi
-    RECORDED["${new_name_of["${name}"]:-${name}}"]=$(get_modification_time "${file}") || return
-  done
+# == list-nodes.jq
+
+# Reads the result of read_etcd_database_state, and prints an array with an object for each database node:
+#   node               DATABASE:NODE
+#   state              writable, read-only or down
+#   primary, replicas  the hosts on which those run
+#   waits_for          what the node needs before it accepts writes, in words, or null
+#   awaited_hosts      the hosts that the node needs for that
+#   is_dropped         whether the node has no instance, but is to get one again
+# $silent lists the hosts that are off.
+jq_list_nodes() {
+  jq '
+    # Orders the names of hosts, nodes, instances and databases as people expect, with n2 before n10. In bash, sort -V
+    # does the same.
+    def natural_key: [[strings | scan("[0-9]+|[^0-9]+") | if test("^[0-9]") then tonumber else . end], .];
+    def unique_names: unique_by(natural_key);
+
+    def hosts: map(.host) | unique_names;
+    def outage($state; condition; waits_for): select(condition) | {$state, waits_for: waits_for};
+
+    . as $records | .patroni as $keys
+    | [.incident / " " | .[] | (. / "=") | select(length == 2)[0]] as $given_up
+    | def add_member: $keys["\(.scope)/members/\(.id)"] as $member
+        | . + {is_running: ($member.state == "running" and (IN(.host; $silent | scan("[^, \n]+")) | not)),
+          is_primary: ($member.role | IN("primary", "master"))};
+
+      # Describes a node from its instances. The first outage that applies is reported.
+      def describe_node: .[0] as {$scope, $database} | map(select(.is_running)) as $running
+        | ($running | map(select(.is_primary)) | sort_by(.id != $keys["\($scope)/leader"])[0]) as $primary
+        | (map(select(.is_running | not)) | hosts) as $absent | ($absent - $given_up) as $awaited
+        | (if $running == [] then "down" else "read-only" end) as $without_primary
+        | {node: $scope, primary: $primary.host, replicas: ($running - [$primary] | hosts), awaited_hosts: []} + first(
+          outage("down"; IN(($scope / ":")[1]; $records.removed[$database].closed[]?); "its copy to be verified"),
+          outage("read-only"; $primary and $records.promotions[$scope].read_only[0]; "its promotion to be finished"),
+          outage("read-only"; $running == [$primary] and ($keys["\($scope)/config"] | .synchronous_mode and .synchronous_mode_strict);
+            "a synchronous standby") + {awaited_hosts: $awaited},
+          outage("writable"; $primary; null),
+          outage($without_primary; $awaited != []; "its instance on \($awaited | join(", "))") + {awaited_hosts: $awaited},
+          outage("down"; $running == []; "the removal of \($absent | join(", "))"),
+          outage("read-only"; $records.holds[$scope]; "a promotion by recover.sh"),
+          outage("read-only"; true; "Patroni to elect a primary"));
+
+      # Lists the nodes that a removal has dropped, or whose database was deleted to be restored.
+      def list_dropped_nodes:
+        (.restore | to_entries[] | {node: "\(.key):\(.value.request.spec.nodes[].name)", waits_for: "its database to be restored"}),
+        ((.instances | map(.database) | unique[]) as $database | .removed[$database].hosts // {} | to_entries[]
+          | .key as $host | select(IN($host; $records.retired | keys[], ($planned_retirements / ",")[]) | not)
+          | .value.nodes[]? | select(IN(.host_ids[]; $host))
+          | {node: "\($database):\(.name)", waits_for: "a new copy on \($host)"});
+
+      [(.instances | map(add_member) | group_by(.scope)[] | describe_node + {is_dropped: false}),
+        (list_dropped_nodes + {state: "down", primary: null, replicas: [], awaited_hosts: [], is_dropped: true})]
+    | group_by(.node | natural_key) | map(first)' "$@"
 }
 
 # ==== 6. Quorum =======================================================================================================
@@ -3678,6 +3283,50 @@ is_recovery_in_state() {
 
 # Succeeds if the recovery in RUN_DIR cannot be continued: it was rolled back or superseded, or restored nothing.
 is_recovery_abandoned() { is_recovery_in_state rolling-back rolled-back superseded quorum-intact; }
+
+# == steps.sh
+# The record of finished steps: the file `steps` in a recovery's directory. It lets an interrupted script continue.
+# Each line is `STEP TIME [RESULT]`, or `STEP forgotten` if the step has to run again. A later line replaces an earlier
+# one. A script that finishes is recorded under the name of its job, such as `restore`.
+
+# Succeeds if the record has the given step.
+has_recorded_step() {
+  local name="$1"
+  local -A RECORDED
+  load_step_record || abort
+  [[ -n "${RECORDED["${name}"]:-}" ]]
+}
+
+# Reads the record in RUN_DIR into RECORDED, which maps each step to `TIME [RESULT]`. The caller declares that array.
+load_step_record() {
+  local name='' entry
+  RECORDED=()
+  load_steps_of_earlier_release || return
+  if [[ ! -e "${RUN_DIR}/steps" ]]; then return 0; fi
+  # bash takes a read error for the end of the file, so cat has to tell the two apart.
+  if ! read -r _ 2>/dev/null <"${RUN_DIR}/steps"; then cat -- "${RUN_DIR}/steps" >/dev/null || return; fi
+  while read -r name entry || [[ -n "${name}" ]]; do
+    case "${entry}" in
+      '') ;; # a power cut has torn this line
+      [0-9]*) RECORDED["${name}"]="${entry}" ;;
+      *) RECORDED["${name}"]='' ;;
+    esac
+  done <"${RUN_DIR}/steps"
+}
+
+# Earlier releases left one file for each step, such as 05-remove-host-2-on-host-1.sh.done. Adds those steps to RECORDED.
+load_steps_of_earlier_release() {
+  local file name
+  local -A new_name_of=([clear]='client-clear' [restart]='client-restart' ['start-clients']='clients'
+    [returned]='reattach' [closed]='verify')
+  for file in "${RUN_DIR}"/{*.sh.done,started,cleared,joining,returned,closed,superseded,quorum-intact} \
+    "${RUN_DIR}"/{new-machine,new-node,deploying,from-backup}; do
+    if [[ ! -e "${file}" ]]; then continue; fi
+    name="${file##*/}"
+    if [[ "${name}" =~ ^([0-9]+-)?(.+)-on-"${HOST:-}"\.sh\.done$ ]]; then name="${BASH_REMATCH[2]}"; fi
+    RECORDED["${new_name_of["${name}"]:-${name}}"]=$(get_modification_time "${file}") || return
+  done
+}
 
 # ==== 4. Service ======================================================================================================
 
@@ -3955,6 +3604,65 @@ read_age_private_key() {
   fi
 }
 
+# ==== 10. Databases ===================================================================================================
+
+# == drift.sh
+# Reports databases and instances that were created or deleted after the restored etcd data was written. The restored
+# data can be that old if it came from a backup, or from a server that a network partition had cut off. These functions
+# delete nothing.
+
+# Prints SCOPE NAME PORT for each instance that has a patroni.yaml on this host. PORT is that of Patroni's API.
+list_local_instances() {
+  local file
+  list_patroni_configs | while IFS= read -r file; do
+    if [[ -f "${file}" ]]; then
+      awk '{ gsub(/"/, "") } /^[a-z]/ { section = $1; value[$1] = $2 }
+        section == "restapi:" && $1 == "listen:" { port = $2; gsub(/^.*:|[^0-9]/, "", port) }
+        END { print value["scope:"], value["name:"], port }' "${file}" || return
+    fi
+  done
+}
+
+# == swarm/database-instances.sh
+# Finds and queries the Postgres instances of a Swarm cluster.
+
+list_patroni_configs() { printf '%s\n' instances/*/configs/patroni.yaml; }
+
+# ==== 22. The table of nodes ==========================================================================================
+
+# == swarm/patroni.sh
+
+# Sends a GET request to the Patroni of an instance on this host, from within its container. Fails with curl's status,
+# which is 7 if nothing listens there.
+request_local_patroni() {
+  local instance="$1" url="$2"
+  local container
+  container=$(with_timeout 5 'docker' ps --quiet --latest --filter status=running \
+    --filter "label=pgedge.instance.id=${instance}") || return 1
+  if [[ -z "${container}" ]]; then return 7; fi
+  with_timeout 5 'docker' exec "${container}" curl -s --noproxy '*' --max-time 3 "${url}"
+}
+
+# == list-local-nodes.jq
+
+# Reads the lines of describe_local_instance, and prints an array like that of jq_list_nodes. Each node also has
+# `seen_on`, because its instances on other hosts are not known. Its state is `unknown` if its Patroni has not answered.
+jq_list_local_nodes() {
+  jq '
+    # Orders the names of hosts, nodes, instances and databases as people expect, with n2 before n10. In bash, sort -V
+    # does the same.
+    def natural_key: [[strings | scan("[0-9]+|[^0-9]+") | if test("^[0-9]") then tonumber else . end], .];
+    def unique_names: unique_by(natural_key);
+
+    [inputs | capture("^(?<node>[^ ]*) (?<answer>.*)") | .node as $node | [.answer | fromjson? | objects][0]
+      | (if . == null then "unknown" elif .state != "running" then "down"
+        elif .role | IN("primary", "master") then "writable" else "read-only" end) as $state
+      | {$node, $state, primary: (if $state == "writable" then $host else null end),
+        replicas: [select($state == "read-only") | $host], awaited_hosts: [], is_dropped: false, seen_on: $host,
+        waits_for: {"read-only": "etcd", down: "etcd, or its Patroni to be started"}[$state]}]
+    | sort_by(.node | natural_key)' "$@"
+}
+
 # ==== 5. State ========================================================================================================
 
 # == incident.sh
@@ -4000,6 +3708,135 @@ get_databases_awaiting_decision() {
     record="${record#* repair:}"
     echo "${record// repair:/, }"
   fi
+}
+
+# ==== 23. The next step ===============================================================================================
+
+# == build-state.jq
+
+# Builds the state document from recover.sh's observations: see get_state there. Reads the result of
+# read_etcd_database_state, or null if etcd has not been read, and then the database nodes. Each line of $hosts is
+# ID MEMBERSHIP DECISION CONFIRMATION, and each line of $scripts is PATH ROLE HOST TARGET WHEN.
+jq_build_state() {
+  jq '
+    def words: [scan("[^, \n]+")];
+    def lines: [split("\n")[] | select(. != "")];
+    def is_in($list): IN($list | words[]);
+
+    input as $records | input as $nodes | [$records.instances[]?.database] as $databases
+    | ($hosts | lines | map(split(" ") as [$id, $membership, $decision, $confirmation] | {$id, $membership,
+        is_server: ($id | is_in($servers)),
+        is_down: ($id | is_in($down)),
+        decision: (if $decision == "-" then null else $decision end),
+        is_removal_confirmed: ($confirmation == "yes"),
+        runs_old_cluster: ($id | is_in($old_cluster)),
+        is_cleared: ($id | is_in($cleared)),
+        lacks_timers: ($id | is_in($without_timers)),
+        has_quarantine: IN($id; $records.quarantine[]?.host)}
+      | if .membership == "removed" and $records.retired[$id] then .membership = "retired" else . end)) as $all_hosts
+    | [$all_hosts[] | select(.membership | IN("member", "absent"))] as $registered
+
+    # Whether the re-add script has work to do for one database, to give it back what removed hosts had.
+    | def has_work: .lost_hosts[0] or .copied[0] or .closed[0] or .first_backups[0]
+        or any(.hosts | keys[]; IN($registered[].id))
+        or (.voters and [$registered[] | select(.is_server).id] - .voters != []);
+      {
+        $host, $recovery_host,
+        incident: {
+          id: (if $is_announced == "yes" then $records.recovery else null end),
+          stage: ($incident | words[0] // "none"),
+          $is_verified,
+          undecided: ($undecided | words)},
+        cluster: {
+          api: (if $registered != [] then "up" elif $is_api_down == "yes" then "down" else "unknown" end),
+          etcd: (if $records then "read" elif $is_etcd_unread == "yes" then "unread" else "unasked" end),
+          voters: ($voters | words),
+          absent_voters: ($absent_voters | words)},
+        machine: {
+          $credentials,
+          is_join_unfinished: ($is_join_unfinished == "yes"),
+          finished_phases: ($finished_phases | words),
+          needs_forced_swarm: ($needs_forced_swarm == "yes")},
+        hosts: $all_hosts,
+        $nodes,
+        databases: {
+          held: ($held | words),
+          unrestored: ($records.restore | if . then keys else null end),
+          # A deleted database gives "maybe", because the operator may still want to restore it from its saved spec.
+          lack_instances: (if any($records.removed[$databases[]] | values; has_work) or ($records.restore // {}) != {} then "yes"
+            elif $may_lack_instances or any($records.removed[]?; .deleted) then "maybe" else "no" end)},
+        findings: [($records.repairs // {} | to_entries[] | {key, text: .value}),
+            ($records.warnings // {} | to_entries[] | select(.value.accepted_in == "") | {key, text: .value.text})
+          | {database: (.key / "/")[0], text} | select(IN(.database; $databases[]))],
+        repairs: ($records.verdicts | if . then
+          map(select(.findings != []) | {(.database): {changes, plan_id, questions, findings}}) | add // {} else null end),
+        scripts: ($scripts | lines | map(split(" ") as [$path, $role, $host, $target, $when]
+          | {$path, $role, $host, $target, is_planned: ($when == "always")})),
+        run: {
+          options: ($options | with_entries(select(.value != ""))),
+          has_requests: ($requests != ""),
+          $position,
+          has_applied: ($last_applied != ""),
+          has_tried_set_up: ($is_set_up_tried == "yes"),
+          has_left_databases: ($unfinished_databases != ""),
+          postponed: (if $postponed == "" then null else $postponed end),
+          failure: (if $failure == "" then null else $failure end)}
+      }' "$@"
+}
+
+# == conclude.jq
+
+# Reads the state document at the end of a run. Prints the exit status, the object for --json, and then the lines of the
+# summary. $ending has the fields that the last action has chosen, and $reports the lines of JSON from the scripts.
+jq_conclude() {
+  jq '
+    # Orders the names of hosts, nodes, instances and databases as people expect, with n2 before n10. In bash, sort -V
+    # does the same.
+    def natural_key: [[strings | scan("[0-9]+|[^0-9]+") | if test("^[0-9]") then tonumber else . end], .];
+    def unique_names: unique_by(natural_key);
+    # Formats the result of jq_list_nodes or jq_list_local_nodes as the lines of a table.
+    def format_node_table:
+      def cell: if . == null or . == "" then "-" else . end;
+      select(. != []) | .[0].seen_on as $only_host
+      | [["NODE", "STATE", "PRIMARY", "REPLICAS", "WAITS FOR"],
+        (.[] | [.node, .state, .primary, (.replicas | join(",")), .waits_for] | map(cell))]
+      | (transpose | map(map(length) | max + 2)) as $widths
+      | (.[] | [range(4) as $i | .[$i] + " " * ($widths[$i] - (.[$i] | length))] + [.[4]] | add),
+        ($only_host | values | "That table has only the instances on \(.), because etcd cannot be read from here");
+
+    def lines: [split("\n")[] | select(. != "")];
+    def shorten: (.[:4] | join(", ")) + if length > 4 then " and \(length - 4) more" else "" end;
+
+    . as $state | [$reports | lines[] | fromjson?] as $entries
+    | def reported($kind): [$entries[] | select(.kind == $kind)];
+      def names($kind): [reported($kind)[].names / "," | .[]] - [""] | unique_names;
+      (.run.options | .["--status"] // .["--json"]) as $is_status
+
+    # Status 0 says that nothing is left to do on this host. That is not so while a database awaits the operator'\''s decision
+    # on the recovery host, or while this server lacks its timers, even if the next step is on another host.
+    | [select($ending.status == "0")
+        | (select(.host == .recovery_host).incident.undecided | select(. != []) | "your decision on \(join(", "))")
+          // (.hosts[] | select(.id == $state.host and .lacks_timers) | "setting up \(.id)")] as $work_here
+    | ([.run.postponed | values | "the databases lack instances"] + $left + $work_here) as $all_left
+
+    | (if $work_here == [] then $ending.status else 3 end),
+      ({format: "recover/1", plan: $ending.plan, host, state: $ending.state, text: $ending.text,
+        done: ($finished | lines), left: $all_left,
+        next: ($ending | if .script == "" then null else {script, host, address} end),
+        databases: reported("databases")[-1].statuses,
+        repairs: (if .cluster.api == "up" then .repairs else {} end),
+        incident: (.incident | {id, stage}), hosts: (.hosts | map({id, membership, decision})), nodes, findings} | tojson),
+      ($completed | lines | select(. != []) | "Done: \(join(", "))"),
+      (names("dropped") | select(. != []) | "Dropped: \(shorten)"),
+      # The Control Plane continues an update even after the script that sent it has stopped.
+      (names("dropping") - names("dropped") | select(. != []) | "Possibly dropped, by an unfinished update: \(shorten)"),
+      (.nodes | format_node_table),
+      (select(.cluster.api == "up")
+        | "Cluster: the API is up\([reported("cluster")[-1].text | values | "; \(.)"][0] // "")",
+          "Databases: \(reported("databases")[-1].text // (select($is_status | not) | "not verified by this run"))",
+          "Reminder: \(reported("reminder") | map(.text) | unique_names[])"),
+      (select($is_status | not) | $all_left | select(. != []) | "Left to do: \(join("; "))"),
+      $ending.text' "$@"
 }
 
 # ==== 8. Swarm ========================================================================================================
@@ -4157,6 +3994,116 @@ list_voting_members() {
   echo "${voters}"
 }
 
+# ==== 23. The next step ===============================================================================================
+
+# == describe-progress.jq
+
+# Reads the state document, and prints the lines "Done so far" and "Unfinished" of --status. Prints nothing if this host
+# knows of no recovery. $saved has the saved decisions, as HOST=ACTION, and $phases counts the recorded phases.
+jq_describe_progress() {
+  jq '
+    # Says which of the recovery'\''s scripts have work to do, according to the state document.
+
+    # These are about a script.
+    def is_phase: .role | IN("prepare", "restore", "rewrite", "start");
+
+    # These are about a host. A server is a member while it votes, even if it is down. A client host is one while it is up.
+    def is_member: .membership == "member";
+    def is_registered: .membership | IN("member", "absent");
+    def is_removed: .membership | IN("removed", "retired");
+    def is_named_by($value): IN(.id; ($value // "") / "," | .[]);
+
+    # These are about the whole document.
+    def has_non_voting_server: any(.hosts[]; .is_server and .membership == "absent");
+    def has_no_recovery: .cluster.etcd == "read" and .incident.id == null;
+    def is_healthy_without_recovery: has_no_recovery and (has_non_voting_server | not);
+    # On the recovery host, the dry run of each phase shows whether that phase is done.
+    def may_need_quorum_restored: .run.options["--quorum-intact"] == null
+      and (.host == .recovery_host or .cluster.api != "up" or has_no_recovery);
+
+    # Returns the scripts in order, each with its `index` and with two flags:
+    #   is_needed    this recovery includes the script. On this host, its dry run then shows whether it is done
+    #   is_pending   the cluster shows that the script is not done. That is all that one host can know about another
+    def assess_scripts:
+      . as $state | .run.options as $options | INDEX(.hosts[]; .id) as $hosts
+      | def is_this_host: .id == $state.host;
+        # A replacement machine has the name of a host that the cluster still lists, but not its credentials.
+        def is_replacement: is_this_host and is_registered and $state.machine.credentials != "intact";
+        def is_still_joining: is_this_host and $state.machine.is_join_unfinished;
+
+        # $is_planned is true if the inventory expects this of the host. Decisions and observations take precedence.
+        def returns_with_disk($is_planned): (.decision or is_removed or is_replacement or is_still_joining | not)
+          and ($is_planned or is_this_host or is_named_by($options["--reattach"]));
+        def must_be_removed($is_planned): $is_planned or .decision != null or is_replacement or is_named_by($options["--reattach"]);
+        def joins_as_new_host($is_planned): .decision == null
+          and if $is_planned then is_this_host or .membership != "retired"
+            else is_named_by($options["--join"]) or is_still_joining or (is_this_host and is_removed) end;
+
+        # Verification would take minutes and restart the servers, only to report a held node as broken.
+        def has_every_primary:
+          all($state.databases.held[]; {id: (. / ":")[0]} | is_named_by($options["--skip-verification"]));
+
+        def is_needed: .role as $role
+          | (.is_planned and ($role == "reattach" or $options["--quorum-intact"] == null)) as $is_planned
+          | if is_phase then $state | may_need_quorum_restored else $hosts[.target]
+            | if $role | IN("reattach", "client-restart", "client-swarm") then returns_with_disk($is_planned)
+              elif $role == "remove" then must_be_removed($is_planned)
+              elif $role | IN("join", "client-clear", "client-join") then joins_as_new_host($is_planned)
+              elif $role == "re-add" then $state.databases.lack_instances != "no"
+              elif $role == "verify" then has_every_primary
+              else true end end;
+
+        def is_unverified: $state | (.incident.is_verified | not) or .databases.unrestored != [];
+        def is_pending: .role as $role | is_phase or ($hosts[.target]
+          | if $role == "remove" then (is_removed | not) and (.decision != null or is_replacement or (is_member | not))
+            elif $role == "client-swarm" then $state.run.has_applied and (is_member | not) # it is down until it is started
+            elif $role == "client-clear" then is_member or .is_cleared | not
+            elif $role == "re-add" then $state.databases.lack_instances == "yes"
+            elif $role == "clients" then is_unverified
+            elif $role == "verify" then is_unverified or $state.incident.undecided != []
+            else is_member | not end);
+
+        .scripts | [keys[] as $index | .[$index] | . + {$index, is_needed: is_needed, is_pending: is_pending}];
+
+    # Takes the document, and returns the other hosts that were removed and that a new machine is expected to replace. A host
+    # that the inventory retires has no script for joining.
+    def list_unreplaced_hosts: . as $state | [.scripts[] | select(.role | IN("join", "client-clear")).target] as $replaceable
+      | .hosts[] | select(.membership == "removed" and .id != $state.host and IN(.id; $replaceable[]));
+
+    . as $state | assess_scripts as $scripts
+    | def has_work($role; $target): any($scripts[]; .role == $role and .target == $target and .is_needed and .is_pending);
+      def is_pending($role): any($scripts[]; .role == $role and .is_pending);
+      def forced_swarm: select(.machine.needs_forced_swarm) | "forcing a new Swarm cluster";
+
+      def list_finished_tasks:
+        "etcd has quorum with \(.cluster.voters | join(", "))",
+        (.hosts[] | select(is_removed) | "\(.id) is removed"),
+        (select(.incident.is_verified) | "the cluster is verified");
+
+      def list_unfinished_tasks:
+        forced_swarm,
+        (.hosts[] | select(is_registered)
+          | if IN("\(.id)=\(.decision)"; $saved / " " | .[]) then "removing \(.id), which must stay off (confirmed: \(.decision))"
+            elif has_work("remove"; .id) then "removing \(.id)"
+            elif .is_down or (is_member | not) then "bringing \(.id) back" else empty end),
+        "replacing \(list_unreplaced_hosts.id)",
+        (.hosts[] | select(.lacks_timers) | "setting up \(.id)"),
+        (.hosts[] | select(.has_quarantine and (.is_server | not)) | "checking the instances on \(.id)"),
+        "giving \(.databases.held[]) a primary",
+        (select(is_pending("re-add")) | "updating the databases"),
+        if .incident.undecided != [] then "your decision on \(.incident.undecided | join(", "))"
+        else select(is_pending("verify")) | "verification" end;
+
+      if .host == .recovery_host and may_need_quorum_restored
+        and (IN("start"; $state.machine.finished_phases[]) or is_healthy_without_recovery | not) then
+        {finished: [select($phases > 0) | "\($phases) of the 4 phases that restore quorum"],
+          unfinished: [forced_swarm, "restoring quorum, and all later steps"]}
+      elif .incident.id then {finished: [list_finished_tasks], unfinished: [list_unfinished_tasks]}
+      else empty end
+    | "Done so far: \(.finished | if . == [] then "nothing on \($state.host)" else join("; ") end)",
+      "Unfinished: \(.unfinished | if . == [] then "nothing" else join("; ") end)"' "$@"
+}
+
 # ==== 12. Promotion ===================================================================================================
 # A restored etcd may name a primary that has since been replaced by a failover. So a node whose primary is in doubt is
 # held: none of its instances is promoted until queries on Postgres itself have shown which one has the most commits.
@@ -4312,6 +4259,234 @@ is_file_system_responding() {
   with_timeout 3 stat -f -- "${path}" || status="$?"
   ((status != timed_out))
 } >/dev/null 2>&1
+
+# ==== 23. The next step ===============================================================================================
+
+# == print-next-step.jq
+
+# Reads the state document, and prints the fields of the next step for bash, separated by semicolons.
+jq_print_next_step() {
+  jq '
+    # Chooses the next step from the state document, both for a real run and for --status. Start with the table at the end.
+    # Says which of the recovery'\''s scripts have work to do, according to the state document.
+
+    # These are about a script.
+    def is_phase: .role | IN("prepare", "restore", "rewrite", "start");
+
+    # These are about a host. A server is a member while it votes, even if it is down. A client host is one while it is up.
+    def is_member: .membership == "member";
+    def is_registered: .membership | IN("member", "absent");
+    def is_removed: .membership | IN("removed", "retired");
+    def is_named_by($value): IN(.id; ($value // "") / "," | .[]);
+
+    # These are about the whole document.
+    def has_non_voting_server: any(.hosts[]; .is_server and .membership == "absent");
+    def has_no_recovery: .cluster.etcd == "read" and .incident.id == null;
+    def is_healthy_without_recovery: has_no_recovery and (has_non_voting_server | not);
+    # On the recovery host, the dry run of each phase shows whether that phase is done.
+    def may_need_quorum_restored: .run.options["--quorum-intact"] == null
+      and (.host == .recovery_host or .cluster.api != "up" or has_no_recovery);
+
+    # Returns the scripts in order, each with its `index` and with two flags:
+    #   is_needed    this recovery includes the script. On this host, its dry run then shows whether it is done
+    #   is_pending   the cluster shows that the script is not done. That is all that one host can know about another
+    def assess_scripts:
+      . as $state | .run.options as $options | INDEX(.hosts[]; .id) as $hosts
+      | def is_this_host: .id == $state.host;
+        # A replacement machine has the name of a host that the cluster still lists, but not its credentials.
+        def is_replacement: is_this_host and is_registered and $state.machine.credentials != "intact";
+        def is_still_joining: is_this_host and $state.machine.is_join_unfinished;
+
+        # $is_planned is true if the inventory expects this of the host. Decisions and observations take precedence.
+        def returns_with_disk($is_planned): (.decision or is_removed or is_replacement or is_still_joining | not)
+          and ($is_planned or is_this_host or is_named_by($options["--reattach"]));
+        def must_be_removed($is_planned): $is_planned or .decision != null or is_replacement or is_named_by($options["--reattach"]);
+        def joins_as_new_host($is_planned): .decision == null
+          and if $is_planned then is_this_host or .membership != "retired"
+            else is_named_by($options["--join"]) or is_still_joining or (is_this_host and is_removed) end;
+
+        # Verification would take minutes and restart the servers, only to report a held node as broken.
+        def has_every_primary:
+          all($state.databases.held[]; {id: (. / ":")[0]} | is_named_by($options["--skip-verification"]));
+
+        def is_needed: .role as $role
+          | (.is_planned and ($role == "reattach" or $options["--quorum-intact"] == null)) as $is_planned
+          | if is_phase then $state | may_need_quorum_restored else $hosts[.target]
+            | if $role | IN("reattach", "client-restart", "client-swarm") then returns_with_disk($is_planned)
+              elif $role == "remove" then must_be_removed($is_planned)
+              elif $role | IN("join", "client-clear", "client-join") then joins_as_new_host($is_planned)
+              elif $role == "re-add" then $state.databases.lack_instances != "no"
+              elif $role == "verify" then has_every_primary
+              else true end end;
+
+        def is_unverified: $state | (.incident.is_verified | not) or .databases.unrestored != [];
+        def is_pending: .role as $role | is_phase or ($hosts[.target]
+          | if $role == "remove" then (is_removed | not) and (.decision != null or is_replacement or (is_member | not))
+            elif $role == "client-swarm" then $state.run.has_applied and (is_member | not) # it is down until it is started
+            elif $role == "client-clear" then is_member or .is_cleared | not
+            elif $role == "re-add" then $state.databases.lack_instances == "yes"
+            elif $role == "clients" then is_unverified
+            elif $role == "verify" then is_unverified or $state.incident.undecided != []
+            else is_member | not end);
+
+        .scripts | [keys[] as $index | .[$index] | . + {$index, is_needed: is_needed, is_pending: is_pending}];
+
+    # Takes the document, and returns the other hosts that were removed and that a new machine is expected to replace. A host
+    # that the inventory retires has no script for joining.
+    def list_unreplaced_hosts: . as $state | [.scripts[] | select(.role | IN("join", "client-clear")).target] as $replaceable
+      | .hosts[] | select(.membership == "removed" and .id != $state.host and IN(.id; $replaceable[]));
+
+    # Returns the next step, with these fields:
+    #   action       `run` a script here, `hand-over` to the host of a script, or another action of `act` in recover.sh
+    #   script       the script for those two actions
+    #   position     how many of the scripts this run has dealt with, including that one
+    #   skipped      the phases that were passed over, because they are known to be finished
+    #   elsewhere    the first script that is pending on another host
+    #   is_blocked   whether this host has to wait for that script
+    #   left         the work that remains before the cluster is as redundant as it was, in words
+    def next_step:
+      . as $state | assess_scripts as $scripts | INDEX(.hosts[]; .id) as $hosts | $hosts[.host] as $this_host
+      | .run as $run | .run.options as $options | (.host == .recovery_host) as $is_recovery_host
+      | ($options["--status"] // $options["--json"] | . != null) as $is_status
+      | ($options["--yes"] != null and ($is_status | not)) as $is_unattended
+      | [select(.cluster.etcd == "read") | list_unreplaced_hosts] as $unreplaced # only etcd knows the retired ones
+
+      # ---- Which script on this host may run, and when this host has to wait for another.
+      | def is_here: .host == $state.host;
+
+        # Hosts return in any order, so another host'\''s script may be pending although this run has passed it.
+        def may_be_revisited: $state.cluster.api == "up" and (is_here or is_phase or .role == "client-swarm" | not);
+        # A machine without a login cannot read which hosts the operator has given up, so it sends nobody to a third host.
+        def is_out_of_sight: ($state.cluster | .api == "up" and .etcd == "unasked") and (is_here or .host == $state.recovery_host | not);
+        def is_due: .is_needed and (.index >= $run.position or may_be_revisited) and (is_out_of_sight | not);
+
+        # With --yes, an option has to confirm every lost host, because the first removal drops the nodes of them all.
+        def lacks_confirmation: .target as $target | .role == "remove" and $is_unattended
+          and any($hosts[]; .decision and (.is_removal_confirmed | not)
+            and (.id == $target or (is_named_by($options["--also"]) | not)));
+
+        # --promote means not to wait for a server that is down, but the recovery cannot go on without that server either.
+        def is_passed_by_promote: .role == "reattach" and $options["--promote"] and $hosts[.host].is_down;
+
+        def must_be_awaited: $run.has_applied or is_here or $state.cluster.api == "down"
+          or if is_phase then $state | has_non_voting_server
+            else $is_recovery_host and ($run.has_requests | not)
+              and ((.role | IN("reattach", "client-restart")) or ($is_unattended | not)) end;
+
+        # With --plan, phase 1 runs even if it has finished, because it validates the saved restore plan.
+        def is_finished_phase: IN(.role; $state.machine.finished_phases[]) and (.role == "prepare" and $options["--plan"] | not);
+
+        # Of the other hosts that have to return, the first is the one that gives the most nodes a primary again.
+        def by_outages_ended: .host as $host | [$state.nodes[].awaited_hosts | select(index([$host]))]
+          | [$host != $state.host, -(map(select(length == 1)) | length), -length];
+
+      # ---- The scripts to which the operator can be sent. Each of these returns nothing if it does not apply.
+        def find_script($target; roles): $scripts[] | select(.target == $target and (.role | IN(roles)));
+        def extra_script($path; $role): {$path, $role, host: .id, target: .id};
+
+        # Every write to the old cluster will be lost. A host in that cluster runs its own script first.
+        def old_cluster_script: select($run.has_requests or $this_host.runs_old_cluster | not)
+          | first($state.hosts[] | select(.runs_old_cluster))
+          | (if is_removed then "join" else "reattach" end) as $role | find_script(.id; $role);
+        # A host with damaged credentials can only join as a new host.
+        def removal_of_this_host: select($state.machine.credentials == "damaged" and ($is_recovery_host | not))
+          | $this_host | select(is_removed | not) | find_script(.id; "remove");
+        def next_replacement: $unreplaced[0] | values | .is_cleared as $is_cleared
+          | find_script(.id; "join", if $is_cleared then "client-join" else "client-clear" end);
+        def next_server_replacement: next_replacement | select(.role == "join");
+        # The recovery host adds the client hosts, so it sends the operator to each of them in turn.
+        def next_client_replacement: select($options["--join"] and $run.has_applied and .elsewhere == null)
+          | next_replacement | select(.role != "join");
+        # The last three scripts of a recovery do not count, because each has a row of its own.
+        def host_script_elsewhere: .elsewhere | values | select(.role | IN("clients", "re-add", "verify") | not);
+        # Only its own host can check the WAL of a quarantined instance. That instance may have to stay quarantined, so a
+        # server sends the operator there only after a change, and such a client host never does.
+        def quarantined_client: select([host_script_elsewhere] == [])
+          | select(if $this_host.is_server then $run.has_applied else $this_host.has_quarantine | not end)
+          | $state.hosts[] | select(.has_quarantine and is_member and (.is_server | not))
+          | extra_script("databases/promote.sh"; "promote");
+        def server_without_timers: $state.hosts[] | select(.lacks_timers) | extra_script("before/install-timer.sh"; "install-timer");
+
+      # ---- The conditions of the other actions.
+        def is_waiting_for_voters: $state | .cluster.absent_voters != [] and .machine.credentials == "intact"
+          and (.machine.needs_forced_swarm or $run.has_requests or $options["--reattach"] or any(.hosts[]; .decision) | not);
+        def has_nothing_to_show: $is_status and ($state | is_healthy_without_recovery)
+          and ($run.has_requests or $options["--from"] | not);
+        def can_set_up: $this_host.lacks_timers and ($run.has_tried_set_up | not);
+        def is_cluster_unreadable: $state.cluster.api != "up" or $state.databases.unrestored == null;
+
+      # ---- The kinds of row. Each does nothing once an action has been chosen.
+        def unless_chosen(choice): if .action then . else choice end;
+        def stage($stage): unless_chosen(.stage = $stage);
+        def choose($action; condition): unless_chosen(if condition then .action = $action else . end);
+        def send($action; script): unless_chosen(. + ([script | {$action, script: .}][0]));
+        def hand_over(script): send("hand-over"; script);
+        # Runs this host'\''s first script that has one of these roles. Notes a script that is pending on another host.
+        def run(roles; order): reduce ([$scripts[] | select((.role | IN(roles)) and is_due)] | sort_by(order)[]) as $script (.;
+          if .action or .is_blocked then .
+          elif $script | is_here and (lacks_confirmation | not) then .position = $script.index + 1
+            | if $script | is_finished_phase then .skipped += [$script.path] else . + {action: "run", $script} end
+          elif $script.is_pending | not then .
+          elif $script | is_passed_by_promote or (.role == "remove" and .target == $state.host) then
+            . + {elsewhere: $script, is_blocked: true}
+          else . + {elsewhere: (.elsewhere // $script), is_blocked: ($script | must_be_awaited)} end);
+        def run(roles): run(roles; .index);
+
+      # ---- The table. The first row that applies is chosen.
+        {action: null, script: null, position: $run.position, skipped: [], elsewhere: null, is_blocked: false}
+        | stage("failure") # etcd must not lack a voting member for as long as a database may take to repair
+          | send("join-first"; select($run.failure == "databases" and $state.incident.stage != "open") | next_server_replacement)
+          | hand_over(select($run.failure == "promotion") | $scripts[] | select(is_due and .is_pending and is_passed_by_promote))
+          | choose("stop"; $run.failure)
+        | stage("outage")
+          | hand_over(old_cluster_script)
+          | choose("wait"; is_waiting_for_voters)
+          | choose("idle"; has_nothing_to_show)
+          | hand_over(removal_of_this_host)
+        | stage("hosts") # every replacement joins before the databases are updated, so that each is updated only once
+          | run("prepare", "restore", "rewrite", "start")
+          | run("reattach", "client-restart"; by_outages_ended)
+          | run("remove")
+          | run("join")
+          | choose("set-up"; can_set_up and ($is_recovery_host | not))
+        | stage("clients")
+          | run("client-swarm", "client-clear", "client-join", "clients")
+          | hand_over(next_client_replacement)
+          | hand_over(quarantined_client)
+        | stage("databases") # a real run retries the databases first, which --status does not
+          | hand_over(select($is_status and $state.incident.stage == "checked") | next_server_replacement)
+          | send("join-first"; select($run.has_left_databases and .elsewhere == null) | next_server_replacement)
+          | run("re-add")
+          | run("verify")
+          | choose("set-up"; can_set_up and .elsewhere == null)
+          | choose("inconclusive"; is_cluster_unreadable and .elsewhere == null)
+        | stage("end")
+          | hand_over(host_script_elsewhere)
+          | choose("no-primary"; $state.databases.held != [] and .elsewhere == null and $run.postponed == null)
+          | hand_over(select($state.incident.stage == "open") | .elsewhere | values)
+          | choose("postponed"; $run.postponed)
+          | hand_over(next_replacement)
+          | hand_over(.elsewhere | values)
+          | choose("other-databases"; $options["--database"])
+          | choose("unrestored"; $state.databases.unrestored != [])
+          | choose("not-set-up"; $this_host.lacks_timers)
+          | hand_over(server_without_timers)
+          | choose("finished"; true)
+
+        # Only etcd says whether the operator has given up on another host, so without etcd nobody is sent there.
+        | if $state.cluster.etcd == "unread" and (.action | IN("wait", "hand-over"))
+            and (.script.host // "" | IN($state.host, $state.recovery_host) or $hosts[.].runs_old_cluster | not)
+          then . + {action: "unread", script: null, stage: "outage"} else . end
+        | .left = [(select(.action == "join-first") | "the databases need attention, as described above"),
+          (select(.stage == "end" and .elsewhere == null) | "database \($state.databases.unrestored[]?) has not been restored"),
+          (select(.stage == "end" or .action == "join-first" or [.stage, .action] == ["clients", "hand-over"])
+            | "\($unreplaced[].id) has not been replaced")];
+
+    next_step
+    | [.action, ([.script | values | .path, .role, .host, .target] | join(" ")), .script.is_pending,
+      .position, .is_blocked, (.skipped | join(" ")), .left]
+    | map(tostring) | join(";")' "$@"
+}
 
 # ==== 6. Quorum =======================================================================================================
 
@@ -4731,25 +4906,19 @@ has_generated_config() {
 # Rule: an event is a line of JSON in the log, with fixed names. It is on disk before the script goes on, and syslog
 # gets its safe fields. A failure to record an event never stops a script, because a rollback must work on a full disk.
 
-# Records an event of the given kind. Each further argument is NAME=VALUE. The JSON is built by hand, because starting
-# jq would take longer than writing the event to disk.
+# Records an event of the given kind. Each further argument is NAME=VALUE.
 record_event() {
   local kind="$1" fields=("${@:2}")
-  local field value event="{\"event\":\"${kind}\""
-  for field in "${fields[@]}"; do
-    value="${field#*=}"
-    value="${value//\\/\\\\}"
-    value="${value//\"/\\\"}"
-    event+=",\"${field%%=*}\":\"${value//[[:cntrl:]]/ }\""
-  done
-  record_events "${event}}"
+  local event
+  event=$(format_json_object event="${kind}" "${fields[@]}") || return 0
+  record_events "${event}"
 }
 
 # Writes events, one line of JSON each, to the log and to syslog. Until the preflight checks have passed, events are
 # only queued in memory (EVENT_QUEUE). So nothing is recorded by a dry run, or by a run that fails those checks.
 record_events() {
   local events="$1"
-  local event fields safe='event|recovery|user|login|title|status|changes|checksum|rule|steps|subject|effect|hosts?|database|nodes?|instance|without|tables'
+  local event fields safe='event|recovery|user|login|title|status|changes|checksum|rule|steps|subject|effect|hosts?|database|nodes?|instance|without|tables|state|commits'
   if [[ -n "${EVENT_QUEUE:-}" ]]; then
     printf '%s\n' "${events}" >>"${EVENT_QUEUE}" || true
     return 0
@@ -4800,7 +4969,7 @@ exit_after_failed_query() {
   if [[ "${code[0]:-}" =~ ([A-Za-z_]+)\+?=\$\( ]]; then subject="${BASH_REMATCH[1],,}"; fi
   if ((status > 128)); then cause="killed by signal $((status - 128))"; fi
   if ((status == 124)); then cause='timed out' option=" with --wait-factor $((4 * ${WAIT_FACTOR:-1}))"; fi
-  add_to_summary "Unread: ${subject}"
+  add_to_summary unread text="${subject}"
   die 1 "could not read ${subject//_/ } for ${caller} (line ${line}, ${cause})" \
     "run this script again${option}, to finish what is left: ${CURRENT_STEP:-the preflight checks and all steps}"
 }
@@ -4933,8 +5102,6 @@ get_file_attributes() {
   find -L "${files[@]}" -maxdepth 0 -printf "${format}\n"
 }
 
-get_file_size() { get_file_attributes %s "$1"; }
-
 # Prints the Unix time at which a file was last modified.
 get_modification_time() { get_file_attributes %Ts "$1"; }
 
@@ -4949,6 +5116,21 @@ notify_heartbeat() {
   local event="$1"
   if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then echo "${event}" >&"${PLAN_HEARTBEAT_FD}" || true; fi
 } 2>/dev/null
+
+# == json.sh
+
+# Prints a line of JSON: an object with a string for each argument, which has the form NAME=VALUE. The JSON is built by
+# hand, because starting jq would take longer than writing that line to disk.
+format_json_object() {
+  local field value members=''
+  for field in "$@"; do
+    value="${field#*=}"
+    value="${value//\\/\\\\}"
+    value="${value//\"/\\\"}"
+    members+=",\"${field%%=*}\":\"${value//[[:cntrl:]]/ }\""
+  done
+  printf '{%s}\n' "${members#,}"
+}
 
 # == lists.sh
 
@@ -4968,14 +5150,6 @@ is_listed() {
   local -a items
   read -ra items <<<"${list//[,$'\n']/ }"
   is_one_of "${wanted}" "${items[@]}"
-}
-
-# Prints its arguments separated by commas. A longer list is cut after four items, and ends with "and N more".
-print_shortened_list() {
-  local shown
-  printf -v shown ', %s' "${@:1:4}"
-  if (($# > 4)); then shown+=" and $(($# - 4)) more"; fi
-  printf '%s\n' "${shown#, }"
 }
 
 # Succeeds if two lists have the same items, in any order.
@@ -5291,11 +5465,11 @@ debug() {
 # Prints a message only once per run of recover.sh, even if several of its scripts and dry runs report the same text.
 inform_once() {
   local text="$1"
-  if is_run_by_recover_sh && grep -qsxF -- "Said: ${text}" /dev/fd/8; then
+  if is_run_by_recover_sh && format_json_object kind=said text="${text}" | grep -qsxFf - /dev/fd/8; then
     debug "${text}"
   else
     info "${text}"
-    add_to_summary "Said: ${text}"
+    add_to_summary said text="${text}"
   fi
 }
 
@@ -5304,14 +5478,30 @@ warn() {
   inform_once "WARNING: ${text}"
 }
 
-# Succeeds if recover.sh has started this script. recover.sh collects lines for its final summary on descriptor 8.
+# Warns about a task that the operator has to do later. If recover.sh runs this script, the warning appears in the
+# summary that recover.sh prints at the end.
+remind() {
+  local text="$1"
+  if is_run_by_recover_sh; then add_to_summary reminder text="${text}"; else warn "${text}"; fi
+}
+
+# Succeeds if recover.sh has started this script. recover.sh collects this script's reports on descriptor 8.
 is_run_by_recover_sh() { [[ -n "${PLAN_GUIDED:-}" ]]; }
 
-# Passes a line to recover.sh, for its prompts and its final summary. Does nothing without recover.sh.
+# Passes a report to recover.sh, as a line of JSON, for its prompts and its final summary. Each further argument is
+# NAME=VALUE. Does nothing without recover.sh.
 add_to_summary() {
-  local text="$1"
-  if is_run_by_recover_sh; then printf '%s\n' "${text}" >&8 || true; fi
+  local kind="$1" fields=("${@:2}")
+  if is_run_by_recover_sh; then format_json_object kind="${kind}" "${fields[@]}" >&8 || true; fi
 } 2>/dev/null
+
+# Succeeds if add_to_summary has been called with exactly these arguments, by any script of this run of recover.sh.
+is_in_summary() {
+  local kind="$1" fields=("${@:2}")
+  local report
+  report=$(format_json_object kind="${kind}" "${fields[@]}") || abort
+  has_match -xF -- "${report}" /dev/fd/8
+}
 
 # Prints an error and its fix, then exits. Status 1 is replaced by 70, which tells a parent shell that the error has
 # already been printed. The script's exit trap turns 70 back into 1.
@@ -5326,7 +5516,7 @@ report_error() {
   local problem="${1//$'\n'/ }" fix="$2"
   info "ERROR: ${problem}"
   info "Fix: ${fix}"
-  add_to_summary "Error: ${problem}"$'\n'"Remedy: ${fix//$'\n'/ }"
+  add_to_summary error text="${problem}" fix="${fix}"
   printf '%s\n' "${problem}" 2>/dev/null >>"${ERROR_FILE:-/dev/null}" || true
   printf '%s\n' "${fix}" 2>/dev/null >>"${FIX_FILE:-/dev/null}" || true
 }
@@ -5611,7 +5801,7 @@ IDENTITY='' # the key for a backup, if it is not in a file
 POSITION=0 # an index into SCRIPTS. This run has already run or skipped the scripts before it
 FINISHED=()
 COMPLETED_STEPS=() # what this run has done, as phrases for the summary
-LEFT=() # for the summary: the work that is left until the cluster is as redundant as before
+LEFT='[]' # for the summary: the work that is left until the cluster is as redundant as before
 POSTPONED='' # the re-add script's path, if it has refused and the run has continued without it
 UNFINISHED_DATABASES='' # the databases that could not drop a host that this run has removed
 IS_PLAN_SHOWN='no' # whether the operator has been shown the restore plan in file descriptor 7
@@ -5619,7 +5809,8 @@ TARGET='' # the host on which the current script acts
 IS_SET_UP_TRIED='no'
 LAST_APPLIED='' # the most recent script that has changed something in this run
 SUMMARY_START=0 # how many lines the summary file had when the latest script started
-ABSENT_VOTERS=''
+ABSENT_VOTERS='' FINISHED_PHASES='' NEEDS_FORCE_NEW_CLUSTER='no' IS_JOIN_UNFINISHED='no' # see the functions that observe
+REQUESTS='' # the typed options that ask for specific work
 OLD_CLUSTER_HOSTS='' # the servers that are still running the old etcd cluster, with a leader
 RUN_DIR='/nonexistent' # on the recovery host, the directory of the recovery
 REMEDY='' # the suggested fix for a problem that a dry run has found under --status

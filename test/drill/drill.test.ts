@@ -75,18 +75,16 @@ test('a command works, or says that it is not simulated', async () => {
   expect(output).toMatch(/ran-42.*sudo -u is not part.*is-active docker is not part.*RUNBOOK/su);
 });
 
-test(
-  'a host that the operator retires is not missed, although a new machine was ready',
-  { tags: ['slow', 'exhaustive'] },
-  async () => {
-    const { output } = await typeInDrill(
-      [getInventory('systemd'), '--situation', 'destroyed'],
-      ['bash recover.sh --yes --fenced host-2,host-3 --retire host-2,host-3'],
-    );
-    expect(output).toContain('Verdict: the simulated cluster');
-    expect(output).not.toContain('is not back');
-  },
-);
+test('a host that the operator retires is not missed, although a new machine was ready', {
+  tags: ['slow', 'exhaustive'],
+}, async () => {
+  const { output } = await typeInDrill(
+    [getInventory('systemd'), '--situation', 'destroyed'],
+    ['bash recover.sh --yes --fenced host-2,host-3 --retire host-2,host-3'],
+  );
+  expect(output).toContain('Verdict: the simulated cluster');
+  expect(output).not.toContain('is not back');
+});
 
 test('the start guard holds old servers back, and split brain is reported once it cannot', async () => {
   const { status, output } = await typeInDrill(

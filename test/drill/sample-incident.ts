@@ -2,7 +2,7 @@
 
 /** The commands, the questions, the effects and the results. */
 const shown = [
-  /^(?:host-\d(?:[# ]|$)|\(The operator|What happens|Cannot be undone|Done:|Next:|DATABASE|app {2}|The recovery is)/u,
+  /^(?:host-\d(?:[# ]|$)|\(The operator|What happens|Cannot be undone|Done:|Next:|DATABASE|app {2}|NODE {2}|app:n\d {2}|The recovery is)/u,
   /^Could they|To confirm, type|Type yes|^ {2}(?:host-\d|app:n\d|Swarm|databases) {2}|is now the primary/u,
 ];
 

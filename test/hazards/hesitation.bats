@@ -330,7 +330,7 @@ world_with_replica() {
   recovered host-1 'Log in to host-2' "${fenced[@]}"
   recovered host-2 'Log in to host-3'
   recovered host-3 'Log in to host-1'
-  assert_output --partial 'Without a primary'
+  assert_line --regexp 'app:n1 +read-only .* its instance on host-4$'
   fault 'docker service inspect control-plane_host-4' run 'switched_on host-4' 1
   recovered host-1 'The recovery is finished'
   assert_output --partial 'Promoting '

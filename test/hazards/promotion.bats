@@ -256,7 +256,7 @@ finish_recovery() {
   restore_stale_backup
   assert_output --partial 'To promote without it: bash recover.sh --promote app'
   recover host-1 --status
-  assert_output --partial 'Without a primary: app:n1'
+  assert_line --regexp 'app:n1 +read-only .* its instance on host-2$'
   refute_output --partial 'Next: databases/promote'
   refused_with 64 '--promote names ap,' "${three}/databases/promote.sh@host-1" --promote ap
   allowed "${three}/databases/promote.sh@host-1" --finish-only
@@ -287,7 +287,7 @@ finish_recovery() {
   restore_stale_backup
   recover host-1 --yes --promote app
   assert_ended 75
-  assert_output --regexp 'Without a primary: app:n1.*Log in to host-2'
+  assert_output --regexp 'app:n1 +down .*Log in to host-2'
   assert_held
 }
 

@@ -31,12 +31,14 @@ if [[ -e "terminate.${name}" ]]; then exit 143; fi
 if [[ -e "ask.${name}" ]]; then read -rp 'Type host-2: ' typed && echo "typed ${typed}"; fi
 : >"done.${name}"
 mkdir -p /data/pgedge/control-plane/plan-recovery
-echo "${name}" >>/data/pgedge/control-plane/plan-recovery/log
+echo '{"kind":"applying"}' >&8
 # recover.sh starts only a script that ends like a real one.
 main() { :; }
 main "$@"
 STUB
-  for script in "${GENERATED}/$1"/*/[0-9]*.sh; do install -D "${WORLD}/tmp/stub" "${copy}/${script#"${GENERATED}/$1/"}"; done
+  for script in "${GENERATED}/$1"/{*/[0-9]*.sh,check.sh,databases/promote.sh}; do
+    install -D "${WORLD}/tmp/stub" "${copy}/${script#"${GENERATED}/$1/"}"
+  done
 }
 
 # run_recover HOST [OPTION...]
@@ -172,4 +174,16 @@ type_in_terminal() {
   uninstall jq
   run_recover host-1 --status
   assert_refuses 69 'jq is not installed'
+}
+
+@test "phase 1 does not begin if a script that ends the outage is missing" {
+  local script
+  for script in host-1/4-start.sh databases/promote.sh; do
+    stub_bundle "${three}"
+    rm -- "${copy}/${script}"
+    run_recover host-1 --yes
+    assert_refuses 78 "${script} is missing or incomplete"
+    refute [ -e "${copy}/calls" ]
+    end_world
+  done
 }

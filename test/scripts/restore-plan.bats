@@ -13,8 +13,9 @@ lose_primary() {
 }
 
 save_plan() {
-  allowed "${prepare}" --save-plan "${saved}" "$@"
   plan_file="${WORLD}/disk/host-1${saved}"
+  rm -f -- "${plan_file}"
+  allowed "${prepare}" --save-plan "${saved}" "$@"
 }
 
 # edit_plan FILTER changes the saved plan, and gives it a valid checksum.
@@ -128,7 +129,7 @@ edit_plan() {
   assert_ended 3
   assert_line --index -1 --partial 'A restore plan covers only phases 1 to 4. Next: host-1/5-remove.sh'
   assert_not_ran 'DELETE'
-  recover host-1 --save-plan "${saved}"
+  recover host-1 --save-plan "${saved}.2"
   assert_refuses 78 'No restore plan was saved'
 }
 
@@ -141,14 +142,16 @@ edit_plan() {
   assert_refuses 78 'this machine has rebooted since phase 1'
   assert_fix 'save a new plan with --save-plan FILE'
   recover host-1 --save-plan "${saved}"
-  recovered host-1 'Next: host-2/6-reattach.sh' --plan "${saved}" "${fenced[@]}"
+  assert_refuses 64 "${saved} exists already"
+  recover host-1 --save-plan "${saved}.2"
+  recovered host-1 'Next: host-2/6-reattach.sh' --plan "${saved}.2" "${fenced[@]}"
 }
 
 @test "saving a plan overwrites no other file, and keeps the evidence of a partition" {
   lose_primary
   echo precious >"${WORLD}/disk/host-1/root/backup"
   recover host-1 --save-plan /root/backup
-  assert_refuses 64 '/root/backup exists, and is not a restore plan'
+  assert_refuses 64 '/root/backup exists already'
   recover host-1 --save-plan /nowhere/plan
   assert_refuses 64 'cannot create /nowhere/plan'
   set_control_plane host-2 intact

@@ -110,10 +110,13 @@ load case
   fails 75 'these databases are not healthy: app' "${verify}"
   refused 75 'these databases are not healthy: app' "${verify}"
   set_state host/host-2/no-slots no
-  applied "${verify}"
+  allowed "${verify}" --apply
   assert_output --partial 'needs a comparison, because a saved warning says that rows may be missing'
-  already_done "${verify}"
+  clear_journal
+  allowed "${verify}" --apply
+  assert_equal "$(changes)" ''
   assert_line --regexp 'app +REPAIR .* n1 may be missing rows of n2'
+  assert_line --index -1 --partial 'app still needs your decision'
 }
 
 # bats test_tags=exhaustive

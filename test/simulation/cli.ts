@@ -14,14 +14,15 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { bundlesDirectory } from './incident.ts';
 import { createScenario } from './scenario.ts';
+import { drawIncident, simulateSeries } from './series.ts';
 import { simulate } from './simulate.ts';
 
 /** What CI runs: a quorum that returns, one that is kept on systemd, a stale backup, a new machine, hesitation, and the old quorum. */
 const defaultSeeds = ['19', '27', '16', '210', 'h10', '35'];
 
-/** An `h` in front chooses the hesitant operator. */
+/** An `h` in front chooses the hesitant operator, and an `s` a series of incidents. */
 function parseSeeds(range: string): readonly string[] {
-  const [, prefix, first, last = first] = /^(h?)(\d+)(?:-(\d+))?$/u.exec(range) ?? [];
+  const [, prefix, first, last = first] = /^([hs]?)(\d+)(?:-(\d+))?$/u.exec(range) ?? [];
   if (first === undefined || Number(last) < Number(first))
     throw new Error(`not a seed or a range: ${range}`);
   return Array.from(
@@ -50,15 +51,18 @@ function readProcessorSeconds(): number {
 }
 
 async function runSeed(seed: string, directory: string): Promise<boolean> {
-  const scenario = createScenario(Number(seed.replace('h', '')), seed.startsWith('h'));
+  const number = Number(seed.replace(/^[hs]/u, ''));
+  const isSeries = seed.startsWith('s');
+  const scenario = isSeries
+    ? drawIncident(number, 0)
+    : createScenario(number, seed.startsWith('h'));
   const transcript = [JSON.stringify(scenario)];
+  const print = (text: string) => void transcript.push(text.replaceAll(`${bundlesDirectory}/`, ''));
   const started = readProcessorSeconds();
   let isClean = true;
   let verdict: string;
   try {
-    verdict = await simulate(scenario, (text) =>
-      transcript.push(text.replaceAll(`${bundlesDirectory}/`, '')),
-    );
+    verdict = await (isSeries ? simulateSeries(number, print) : simulate(scenario, print));
   } catch (error) {
     isClean = false;
     verdict = String(error instanceof Error ? error.message : error).replaceAll('\n', ' ');

@@ -32,6 +32,8 @@ export interface Scenario extends Incident {
   readonly hasFailedUpdate?: boolean;
   /** Whether the old servers are powered on together once quorum is restored, with nothing to hold them back. */
   readonly formsOldQuorum: boolean;
+  /** In a series of incidents, each number gives another bundle. */
+  readonly bundleNumber?: number;
   /** The backup settings of the inventory. */
   readonly before?: object;
   /** The scripts in before/ that run on the first host before the incident, each with its options. */
@@ -297,6 +299,9 @@ export function createInventory(scenario: Scenario, recoveryHost: string): objec
       }),
       ...(chance('no bump', 20) && { revisionBump: 'none' }),
       ...(chance('no window', 20) && { tokenWindow: 0 }),
+      ...(scenario.bundleNumber !== undefined && {
+        revisionBump: 1_000_000 + scenario.bundleNumber,
+      }),
       ...(chance('no rewrite', 20) && { rewriteMembership: 'skip' }),
     },
   };

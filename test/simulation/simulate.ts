@@ -151,7 +151,7 @@ export async function simulate(scenario: Scenario, print: (text: string) => void
 }
 
 /** With quorum, the manual says to name the hosts that are lost. */
-function getFirstOptions({ condition, hosts }: Scenario): string {
+export function getFirstOptions({ condition, hosts }: Scenario): string {
   if (condition !== 'quorum kept') return '';
   const flags = { returning: '--reattach', replaced: '--replace', gone: '--retire' };
   return Object.entries(flags)
@@ -162,7 +162,11 @@ function getFirstOptions({ condition, hosts }: Scenario): string {
     .join(' ');
 }
 
-function formatCommand(scenario: Scenario, { recoveryHost, moved }: Notes, step: Step): string {
+export function formatCommand(
+  scenario: Scenario,
+  { recoveryHost, moved }: Notes,
+  step: Step,
+): string {
   const { host, script } = step;
   const lacksMoves =
     host !== recoveryHost && moved !== undefined && !step.options.includes('--moved');

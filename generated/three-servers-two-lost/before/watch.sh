@@ -80,7 +80,7 @@ main() {
 
 # #### Checks ##########################################################################################################
 
-# ==== 22. Monitoring ==================================================================================================
+# ==== 24. Monitoring ==================================================================================================
 # Observes the hosts and the cluster, and changes neither. triage.sh reports their state after an incident, and watch.sh
 # warns of problems before an incident.
 #
@@ -770,7 +770,7 @@ is_file_system_responding() {
   ((status != timed_out))
 } >/dev/null 2>&1
 
-# ==== 22. Monitoring ==================================================================================================
+# ==== 24. Monitoring ==================================================================================================
 
 # == watch/exposure.sh
 # Reports how many host failures would cost quorum, stop a database's writes or destroy its last copy. The numbers come
@@ -886,6 +886,21 @@ notify_heartbeat() {
   local event="$1"
   if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then echo "${event}" >&"${PLAN_HEARTBEAT_FD}" || true; fi
 } 2>/dev/null
+
+# == json.sh
+
+# Prints a line of JSON: an object with a string for each argument, which has the form NAME=VALUE. The JSON is built by
+# hand, because starting jq would take longer than writing that line to disk.
+format_json_object() {
+  local field value members=''
+  for field in "$@"; do
+    value="${field#*=}"
+    value="${value//\\/\\\\}"
+    value="${value//\"/\\\"}"
+    members+=",\"${field%%=*}\":\"${value//[[:cntrl:]]/ }\""
+  done
+  printf '{%s}\n' "${members#,}"
+}
 
 # == lists.sh
 
@@ -1015,13 +1030,14 @@ info() {
   log "${text}"
 }
 
-# Succeeds if recover.sh has started this script. recover.sh collects lines for its final summary on descriptor 8.
+# Succeeds if recover.sh has started this script. recover.sh collects this script's reports on descriptor 8.
 is_run_by_recover_sh() { [[ -n "${PLAN_GUIDED:-}" ]]; }
 
-# Passes a line to recover.sh, for its prompts and its final summary. Does nothing without recover.sh.
+# Passes a report to recover.sh, as a line of JSON, for its prompts and its final summary. Each further argument is
+# NAME=VALUE. Does nothing without recover.sh.
 add_to_summary() {
-  local text="$1"
-  if is_run_by_recover_sh; then printf '%s\n' "${text}" >&8 || true; fi
+  local kind="$1" fields=("${@:2}")
+  if is_run_by_recover_sh; then format_json_object kind="${kind}" "${fields[@]}" >&8 || true; fi
 } 2>/dev/null
 
 # Prints an error and its fix, then exits. Status 1 is replaced by 70, which tells a parent shell that the error has
@@ -1037,7 +1053,7 @@ report_error() {
   local problem="${1//$'\n'/ }" fix="$2"
   info "ERROR: ${problem}"
   info "Fix: ${fix}"
-  add_to_summary "Error: ${problem}"$'\n'"Remedy: ${fix//$'\n'/ }"
+  add_to_summary error text="${problem}" fix="${fix}"
   printf '%s\n' "${problem}" 2>/dev/null >>"${ERROR_FILE:-/dev/null}" || true
   printf '%s\n' "${fix}" 2>/dev/null >>"${FIX_FILE:-/dev/null}" || true
 }

@@ -523,6 +523,7 @@ del --prefix /patroni/${scope}/members/
 END
   # Rarely: the node's primary was trusted earlier, and a replica was quarantined as a precaution
   lift_precautionary_quarantines "${node}"
+  record_event node node="${scope}" state=held
   info "Holding ${scope}: it has no primary until its instances have been compared. Its running instances still serve reads"
 }
 
@@ -545,7 +546,7 @@ write_promotion_hold_file() {
 # Prints the output of an etcdctl query, or exits.
 read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
 
-die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
+die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD:-}}" 'run this script again in a minute'; }
 
 # Prints the databases' state in etcd as one JSON object (see jq_decode_records), or exits. It has the recovery's keys,
 # Patroni's keys and the Control Plane's instances, all at one revision. Arguments are further key prefixes to read.
@@ -1327,14 +1328,18 @@ append_line() {
 # Succeeds if recover.sh has shown a confirmation prompt for this very script, and the operator has agreed. Phases 2 to
 # 4 have no prompt of their own, because phase 1's prompt covers them. Likewise, a parent's prompt covers its child.
 has_operator_confirmed_script() {
-  can_prompt_operator && ! is_step_of_another_script && has_match -xF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
+  can_prompt_operator && ! is_step_of_another_script && is_in_summary confirmed script="${SELF##*/}"
 }
 
 # Prints a step or a command of a dry run. An interactive recover.sh hides these details until the operator types
 # `show`, and --status omits them.
 print_dry_run_detail() {
   local text="$1"
-  if [[ "${PLAN_GUIDED:-}" =~ interview|status ]]; then add_to_summary "Detail: ${text}"; else print_line "${text}"; fi
+  if [[ "${PLAN_GUIDED:-}" =~ interview|status ]]; then
+    add_to_summary detail text="${text}"
+  else
+    print_line "${text}"
+  fi
 }
 
 # == events.sh
@@ -1344,25 +1349,19 @@ print_dry_run_detail() {
 # Rule: an event is a line of JSON in the log, with fixed names. It is on disk before the script goes on, and syslog
 # gets its safe fields. A failure to record an event never stops a script, because a rollback must work on a full disk.
 
-# Records an event of the given kind. Each further argument is NAME=VALUE. The JSON is built by hand, because starting
-# jq would take longer than writing the event to disk.
+# Records an event of the given kind. Each further argument is NAME=VALUE.
 record_event() {
   local kind="$1" fields=("${@:2}")
-  local field value event="{\"event\":\"${kind}\""
-  for field in "${fields[@]}"; do
-    value="${field#*=}"
-    value="${value//\\/\\\\}"
-    value="${value//\"/\\\"}"
-    event+=",\"${field%%=*}\":\"${value//[[:cntrl:]]/ }\""
-  done
-  record_events "${event}}"
+  local event
+  event=$(format_json_object event="${kind}" "${fields[@]}") || return 0
+  record_events "${event}"
 }
 
 # Writes events, one line of JSON each, to the log and to syslog. Until the preflight checks have passed, events are
 # only queued in memory (EVENT_QUEUE). So nothing is recorded by a dry run, or by a run that fails those checks.
 record_events() {
   local events="$1"
-  local event fields safe='event|recovery|user|login|title|status|changes|checksum|rule|steps|subject|effect|hosts?|database|nodes?|instance|without|tables'
+  local event fields safe='event|recovery|user|login|title|status|changes|checksum|rule|steps|subject|effect|hosts?|database|nodes?|instance|without|tables|state|commits'
   if [[ -n "${EVENT_QUEUE:-}" ]]; then
     printf '%s\n' "${events}" >>"${EVENT_QUEUE}" || true
     return 0
@@ -1420,7 +1419,7 @@ exit_after_failed_query() {
   if [[ "${code[0]:-}" =~ ([A-Za-z_]+)\+?=\$\( ]]; then subject="${BASH_REMATCH[1],,}"; fi
   if ((status > 128)); then cause="killed by signal $((status - 128))"; fi
   if ((status == 124)); then cause='timed out' option=" with --wait-factor $((4 * ${WAIT_FACTOR:-1}))"; fi
-  add_to_summary "Unread: ${subject}"
+  add_to_summary unread text="${subject}"
   die 1 "could not read ${subject//_/ } for ${caller} (line ${line}, ${cause})" \
     "run this script again${option}, to finish what is left: ${CURRENT_STEP:-the preflight checks and all steps}"
 }
@@ -1570,6 +1569,21 @@ notify_heartbeat() {
   local event="$1"
   if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then echo "${event}" >&"${PLAN_HEARTBEAT_FD}" || true; fi
 } 2>/dev/null
+
+# == json.sh
+
+# Prints a line of JSON: an object with a string for each argument, which has the form NAME=VALUE. The JSON is built by
+# hand, because starting jq would take longer than writing that line to disk.
+format_json_object() {
+  local field value members=''
+  for field in "$@"; do
+    value="${field#*=}"
+    value="${value//\\/\\\\}"
+    value="${value//\"/\\\"}"
+    members+=",\"${field%%=*}\":\"${value//[[:cntrl:]]/ }\""
+  done
+  printf '{%s}\n' "${members#,}"
+}
 
 # == lists.sh
 
@@ -1801,11 +1815,11 @@ debug() {
 # Prints a message only once per run of recover.sh, even if several of its scripts and dry runs report the same text.
 inform_once() {
   local text="$1"
-  if is_run_by_recover_sh && grep -qsxF -- "Said: ${text}" /dev/fd/8; then
+  if is_run_by_recover_sh && format_json_object kind=said text="${text}" | grep -qsxFf - /dev/fd/8; then
     debug "${text}"
   else
     info "${text}"
-    add_to_summary "Said: ${text}"
+    add_to_summary said text="${text}"
   fi
 }
 
@@ -1814,14 +1828,23 @@ warn() {
   inform_once "WARNING: ${text}"
 }
 
-# Succeeds if recover.sh has started this script. recover.sh collects lines for its final summary on descriptor 8.
+# Succeeds if recover.sh has started this script. recover.sh collects this script's reports on descriptor 8.
 is_run_by_recover_sh() { [[ -n "${PLAN_GUIDED:-}" ]]; }
 
-# Passes a line to recover.sh, for its prompts and its final summary. Does nothing without recover.sh.
+# Passes a report to recover.sh, as a line of JSON, for its prompts and its final summary. Each further argument is
+# NAME=VALUE. Does nothing without recover.sh.
 add_to_summary() {
-  local text="$1"
-  if is_run_by_recover_sh; then printf '%s\n' "${text}" >&8 || true; fi
+  local kind="$1" fields=("${@:2}")
+  if is_run_by_recover_sh; then format_json_object kind="${kind}" "${fields[@]}" >&8 || true; fi
 } 2>/dev/null
+
+# Succeeds if add_to_summary has been called with exactly these arguments, by any script of this run of recover.sh.
+is_in_summary() {
+  local kind="$1" fields=("${@:2}")
+  local report
+  report=$(format_json_object kind="${kind}" "${fields[@]}") || abort
+  has_match -xF -- "${report}" /dev/fd/8
+}
 
 # Succeeds if recover.sh is running interactively, and so can prompt the operator.
 can_prompt_operator() { [[ "${PLAN_GUIDED:-}" == 'interview' ]]; }
@@ -1845,7 +1868,7 @@ report_error() {
   local problem="${1//$'\n'/ }" fix="$2"
   info "ERROR: ${problem}"
   info "Fix: ${fix}"
-  add_to_summary "Error: ${problem}"$'\n'"Remedy: ${fix//$'\n'/ }"
+  add_to_summary error text="${problem}" fix="${fix}"
   printf '%s\n' "${problem}" 2>/dev/null >>"${ERROR_FILE:-/dev/null}" || true
   printf '%s\n' "${fix}" 2>/dev/null >>"${FIX_FILE:-/dev/null}" || true
 }
@@ -2163,6 +2186,7 @@ main() {
   fi
   if [[ -n "${OPTIONS[--fenced]:-}" ]]; then record_event fenced hosts="${OPTIONS[--fenced]}"; fi
   move_log_to_disk "$*"
+  add_to_summary applying
   record_new_addresses
   apply
   if is_step_of_another_script; then return 0; fi
@@ -2203,7 +2227,7 @@ show_steps() {
   print_dry_run_detail 'Preflight checks passed. With --apply, this script will:'
   apply
   if [[ -n "${IRREVERSIBLE}" ]]; then print_dry_run_detail "Cannot be undone: ${IRREVERSIBLE}"; fi
-  add_to_summary "Irreversible: ${IRREVERSIBLE}"
+  add_to_summary irreversible text="${IRREVERSIBLE}"
 }
 
 print_title() {
@@ -2220,10 +2244,10 @@ print_title() {
 print_review_section_title() {
   local last
   if ! is_run_by_recover_sh; then return 0; fi
-  last=$(sed -n 's/^Part: //p' /dev/fd/8 2>/dev/null | tail -n 1) || last=''
-  if [[ "${last}" == "${PART}" ]]; then return 0; fi
+  last=$(grep -s '^{"kind":"part"' /dev/fd/8 | tail -n 1) || last=''
+  if [[ "${last}" == *":\"${PART}\"}" ]]; then return 0; fi
   print_line "Part: ${PART}"
-  add_to_summary "Part: ${PART}"
+  add_to_summary part text="${PART}"
 }
 
 is_dry_run() { [[ -z "${OPTIONS[--apply]:-}" ]]; }

@@ -10,6 +10,7 @@ awk '/\r$/ { exit } /^main "\$@"$/ { whole = 1 } END { exit !whole }' "$0" || # 
 # You can run this script again at any time to see what is left to do. It tests replication and archiving, even in a dry
 # run: each primary sends a Spock sync event and closes a WAL segment. It compares the nodes' schemas, and reads no
 # application table.
+# It exits with 3 while a database needs your decision.
 # If a promotion is unfinished, it starts databases/promote.sh.
 # If a database node may have missed commits, it starts databases/repair.sh.
 # Cannot be undone: finishing a pending promotion changes where the subscriptions of the promoted node resume.
@@ -131,6 +132,7 @@ readonly -a HOSTS=('host-1' 'host-2' 'host-3')
 readonly -a SERVERS=('host-1' 'host-2' 'host-3')
 readonly -a CLIENTS=()
 readonly DESTROYED_HOSTS=''
+readonly PLANNED_RETIREMENTS=''
 declare -A ADDRESSES_OF=(
   ['host-1']='192.168.104.1'
   ['host-2']='192.168.104.2'
@@ -287,6 +289,19 @@ record_verification_result() {
   # order an interruption would lose the log entry.
   record_event verified
   save_recovery_status_to_etcd "${verdict}"
+  record_step_once "${JOB}"
+  exit_if_decision_is_needed "${verdict}"
+}
+
+# Exits with 3, as recover.sh does, if a database has findings that nobody has accepted. recover.sh itself goes on
+# instead, because a host may still have to be replaced.
+exit_if_decision_is_needed() {
+  local verdict="$1"
+  local undecided
+  undecided=$(get_databases_awaiting_decision "${verdict}")
+  if [[ -z "${undecided}" ]] || is_run_by_recover_sh; then return 0; fi
+  info "The cluster is back, but ${undecided} still needs your decision. Do what the table above says."
+  exit 3
 }
 
 # Prints the result of verification as one line to save in etcd: "verified HOST... repair:DATABASE...". Each DATABASE
@@ -319,6 +334,7 @@ exit_if_verification_is_current() {
   report_cluster_state
   report_databases "${REPORTS}"
   require_healthy_databases "${REPORTS}"
+  exit_if_decision_is_needed "${verdict}"
   exit_already_done
 }
 
@@ -891,7 +907,8 @@ gather_database_facts() {
     return
   fi
   notes=$(get_local_warnings "${database}") || return
-  selection=$(jq_select_facts -nrc --arg notes "${notes}" <<<"${description} ${context}") || return
+  selection=$(jq_select_facts -nrc --arg notes "${notes}" --arg planned_retirements "${PLANNED_RETIREMENTS}" \
+    <<<"${description} ${context}") || return
   { read -r name && read -r saved_metadata && read -r facts; } <<<"${selection}"
   # --skip-verification applies only to the final verification, not to the check before a new node is opened to clients.
   if is_listed "${database}" "${OPTIONS['--skip-verification']:-}" && is_true '.run.purpose == "verdict"' <<<"${facts}"; then
@@ -1189,6 +1206,27 @@ save_changed_acceptances() {
     # Rarely: --accept is given, or an accepted finding is gone
     save_accepted_findings "${report}" </dev/null
   done <<<"${changed}"
+}
+
+# ==== 5. State ========================================================================================================
+
+# == steps.sh
+# The record of finished steps: the file `steps` in a recovery's directory. It lets an interrupted script continue.
+# Each line is `STEP TIME [RESULT]`, or `STEP forgotten` if the step has to run again. A later line replaces an earlier
+# one. A script that finishes is recorded under the name of its job, such as `restore`.
+
+# Adds a step to the record, with an optional result.
+record_step() {
+  local name="$1" result="${2:-}"
+  local now
+  now=$(date +%s)
+  run append_line "${RUN_DIR}/steps" "${name} ${now}${result:+ ${result}}"
+}
+
+# Adds a step to the record, unless it is there already.
+record_step_once() {
+  local name="$1"
+  if ! has_recorded_step "${name}"; then record_step "${name}"; fi
 }
 
 # #### Checks ##########################################################################################################
@@ -1542,7 +1580,7 @@ report_fault_tolerance() {
   fi
   advise "${state}"
   record_event voters text="${state}"
-  add_to_summary "Cluster: ${state}"
+  add_to_summary cluster text="${state}"
   # recover.sh adds the servers one at a time, so having two voting members is normal for a while. Under recover.sh,
   # the warning therefore waits until the final verification.
   if ((count == 2)) && { ! is_run_by_recover_sh || [[ "${JOB}" == 'verify' ]]; }; then
@@ -2097,10 +2135,11 @@ get_database_tasks() {
   api_query "/v1/databases/${database}/tasks" -c '.tasks // [] | sort_by(.task_id)'
 }
 
-# Prints the instances that an operator has stopped through the API, and not started again.
+# Prints the instances that an operator has stopped through the API, and not started again. The optional second
+# argument is a task ID, or its beginning. That task and all later ones are then ignored.
 list_stopped_instances() {
-  local database="$1"
-  get_database_tasks "${database}" | jq_list_stopped_instances -nr
+  local database="$1" until="${2:-}"
+  get_database_tasks "${database}" | jq_list_stopped_instances -nr --arg until "${until}"
 }
 
 # ==== 6. Quorum =======================================================================================================
@@ -2485,23 +2524,6 @@ has_recovery_stage() {
 has_started_restored_cluster() { has_recovery_stage started finished; }
 
 # == steps.sh
-# The record of finished steps: the file `steps` in a recovery's directory. It lets an interrupted script continue.
-# Each line is `STEP TIME [RESULT]`, or `STEP forgotten` if the step has to run again. A later line replaces an earlier
-# one. A script that finishes is recorded under the name of its job, such as `restore`.
-
-# Adds a step to the record, with an optional result.
-record_step() {
-  local name="$1" result="${2:-}"
-  local now
-  now=$(date +%s)
-  run append_line "${RUN_DIR}/steps" "${name} ${now}${result:+ ${result}}"
-}
-
-# Adds a step to the record, unless it is there already.
-record_step_once() {
-  local name="$1"
-  if ! has_recorded_step "${name}"; then record_step "${name}"; fi
-}
 
 # Succeeds if the record has the given step.
 has_recorded_step() {
@@ -2857,7 +2879,7 @@ has_voter_at_former_address() {
 # Prints the output of an etcdctl query, or exits.
 read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
 
-die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
+die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD:-}}" 'run this script again in a minute'; }
 
 # Prints the databases' state in etcd as one JSON object (see jq_decode_records), or exits. It has the recovery's keys,
 # Patroni's keys and the Control Plane's instances, all at one revision. Arguments are further key prefixes to read.
@@ -2937,6 +2959,16 @@ get_recovery_status_from_etcd() { etcdctl_timed get --print-value-only plan-reco
 is_cluster_verified() {
   local record="$1"
   has_same_items "${record%% repair:*}" "verified ${REGISTERED_HOSTS//$'\n'/ }"
+}
+
+# Prints the databases for which the last verification has asked the operator to decide something, separated by commas.
+# The argument is the value of the etcd key plan-recovery/incident.
+get_databases_awaiting_decision() {
+  local record="$1"
+  if [[ "${record}" == *' repair:'* ]]; then
+    record="${record#* repair:}"
+    echo "${record// repair:/, }"
+  fi
 }
 
 # ==== 2. Addresses ====================================================================================================
@@ -3136,7 +3168,8 @@ jq_select_facts() {
     {$id, $run, name: $spec.database_name, state: $database.state,
       nodes: INDEX($spec.nodes[] | node; .name), instances: INDEX($database.instances[]? | instance; .id),
       services: [$database.service_instances[]? | {id: .service_id, host: .host_id, state}],
-      removed_hosts: (($removal.hosts | keys) - [$spec | .nodes, .services | .[]?.host_ids[]] - ($etcd.retired | keys)),
+      removed_hosts: (($removal.hosts | keys) - [$spec | .nodes, .services | .[]?.host_ids[]] - ($etcd.retired | keys)
+        - $planned_retirements / ","),
       postponed_hosts: [$removal.hosts | to_entries[] | select(.value.is_postponed).key],
       is_being_rebuilt: ($removal.closed[0] != null),
       notes: ($notes / "\n" + [$etcd.warnings | own[].text] | unique),
@@ -4190,10 +4223,10 @@ get_approval_id() {
 
 # Reads a database's tasks, oldest first, and prints the instances that an operator has stopped and not started again.
 # The API also reports a crashed instance as stopped, so only the task history tells the two apart. An update or an
-# upgrade starts every instance.
+# upgrade starts every instance. If $until is not empty, only the tasks with a lower ID count.
 jq_list_stopped_instances() {
   jq '
-    reduce (input[] | select(.status == "completed")) as $task ([];
+    reduce (input[] | select(.status == "completed" and ($until == "" or .task_id < $until))) as $task ([];
       if $task.type == "stop_instance" then . + [$task.instance_id]
       elif $task.type == "start_instance" then . - [$task.instance_id]
       elif $task.type | IN("create", "update", "upgrade") then []
@@ -4510,9 +4543,9 @@ jq_assess_database() {
         rule("no-backup"; "at risk"; .lacks_backup; "\(.name) has no backup yet"; "run bash recover.sh here")
           + {about: [.name]}),
       ((.removed_hosts - .postponed_hosts)[]
-        | rule("host-removed"; "to do"; true; "\(.) was removed"; "once it has joined again, run bash recover.sh here")),
+        | rule("host-removed"; "incomplete"; true; "\(.) was removed"; "once it has joined again, run bash recover.sh here")),
       (.postponed_hosts[]
-        | rule("host-postponed"; "to do"; true; "\(.) is waiting for its replicas or services"; "run bash recover.sh here"));
+        | rule("host-postponed"; "incomplete"; true; "\(.) is waiting for its replicas or services"; "run bash recover.sh here"));
 
     # Reports the replication slots that no subscriber uses.
     def unused_slot_rules($primaries): .node as $node | .spock.idle_slots[]?
@@ -4589,7 +4622,7 @@ jq_assess_database() {
     def is_fault: .status == "broken" or .status == "unknown";
     # Maps the status of a finding to the status of its database, the most severe first.
     def statuses: [["broken", "BROKEN"], ["unknown", "NOT VERIFIED"], ["excused", "NOT VERIFIED"], ["repair", "REPAIR"],
-      ["at risk", "AT RISK"], ["to do", "ok"]];
+      ["at risk", "AT RISK"], ["incomplete", "INCOMPLETE"], ["to do", "ok"]];
 
     add | . as $db | (.nodes | length) as $nodes | [.instances[]? | select(.state.is_primary)] as $primaries
     | def primary: .node as $node | first($primaries[] | select(.node == $node));
@@ -4675,12 +4708,14 @@ list_unknown_databases() {
 # Prints the database of each instance on this host. A Patroni scope (cluster name) has the form DATABASE:NODE.
 list_patroni_databases() { list_local_instances | sed 's/:.*//'; }
 
-# Prints SCOPE NAME for each instance that has a patroni.yaml on this host.
+# Prints SCOPE NAME PORT for each instance that has a patroni.yaml on this host. PORT is that of Patroni's API.
 list_local_instances() {
   local file
   list_patroni_configs | while IFS= read -r file; do
     if [[ -f "${file}" ]]; then
-      awk '/^(scope|name): / { gsub(/"/, ""); value[$1] = $2 } END { print value["scope:"], value["name:"] }' "${file}" || return
+      awk '{ gsub(/"/, "") } /^[a-z]/ { section = $1; value[$1] = $2 }
+        section == "restapi:" && $1 == "listen:" { port = $2; gsub(/^.*:|[^0-9]/, "", port) }
+        END { print value["scope:"], value["name:"], port }' "${file}" || return
     fi
   done
 }
@@ -4875,10 +4910,10 @@ jq_mark_accepted() {
 # Prints a table of the databases' statuses, from their verification reports. Also logs and summarizes the statuses.
 report_databases() {
   local reports="$1"
-  local table line events summary
+  local table line events
   if [[ -z "${reports}" ]]; then
     advise 'The cluster has no databases'
-    add_to_summary 'Databases: none'
+    add_to_summary databases text=none
     return 0
   fi
   table=$(jq_format_database_table -sr <<<"${reports}")
@@ -4887,8 +4922,7 @@ report_databases() {
     events=$(jq_list_database_events -c <<<"${reports}")
     record_events "${events}"
   fi
-  summary=$(jq_summarize_databases -sr <<<"${reports}")
-  add_to_summary "${summary}"
+  if is_run_by_recover_sh; then jq_summarize_databases -sc <<<"${reports}" >&8; fi
 }
 
 # Exits unless every database has been verified as healthy.
@@ -4958,9 +4992,9 @@ jq_summarize_databases() {
 
     def database_names: map(.id) | unique_names | join(", ");
 
-    "Databases: " + (group_by(.status) | map("\(if length > 3 then length else database_names end) \(.[0].status)") | join("; "))
-      + if any(.[].findings[]; .is_accepted | not) then ". The table above says what is left" else "" end,
-    "Statuses: \(map({(.id): .status}) | add | tojson)"' "$@"
+    {kind: "databases", statuses: (map({(.id): .status}) | add),
+      text: ((group_by(.status) | map("\(if length > 3 then length else database_names end) \(.[0].status)") | join("; "))
+        + if any(.[].findings[]; .is_accepted | not) then ". The table above says what is left" else "" end)}' "$@"
 }
 
 # ==== 10. Databases ===================================================================================================
@@ -5487,10 +5521,10 @@ has_generated_config() {
 announce_planned_effect() {
   local subject="$1" effect="$2" description="$3"
   if is_dry_run; then
-    add_to_summary "Effect: ${subject} ${effect} ${description}"
+    add_to_summary effect subject="${subject}" effect="${effect}" text="${description}"
   elif ! has_operator_confirmed_script; then
     return 0
-  elif has_match -xF -- "Confirmed: ${subject} ${effect}" /dev/fd/8; then
+  elif is_in_summary confirmed subject="${subject}" effect="${effect}"; then
     record_event confirmed subject="${subject}" effect="${effect}" outcome="${description}"
   else
     exit_to_confirm_again "${subject} ${description}"
@@ -5508,7 +5542,7 @@ exit_to_confirm_again() {
 # Succeeds if recover.sh has shown a confirmation prompt for this very script, and the operator has agreed. Phases 2 to
 # 4 have no prompt of their own, because phase 1's prompt covers them. Likewise, a parent's prompt covers its child.
 has_operator_confirmed_script() {
-  can_prompt_operator && ! is_step_of_another_script && has_match -xF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
+  can_prompt_operator && ! is_step_of_another_script && is_in_summary confirmed script="${SELF##*/}"
 }
 
 # Adds an effect to IRREVERSIBLE, the description of what this run cannot undo.
@@ -5521,7 +5555,11 @@ add_irreversible_effect() {
 # `show`, and --status omits them.
 print_dry_run_detail() {
   local text="$1"
-  if [[ "${PLAN_GUIDED:-}" =~ interview|status ]]; then add_to_summary "Detail: ${text}"; else print_line "${text}"; fi
+  if [[ "${PLAN_GUIDED:-}" =~ interview|status ]]; then
+    add_to_summary detail text="${text}"
+  else
+    print_line "${text}"
+  fi
 }
 
 # == events.sh
@@ -5531,25 +5569,19 @@ print_dry_run_detail() {
 # Rule: an event is a line of JSON in the log, with fixed names. It is on disk before the script goes on, and syslog
 # gets its safe fields. A failure to record an event never stops a script, because a rollback must work on a full disk.
 
-# Records an event of the given kind. Each further argument is NAME=VALUE. The JSON is built by hand, because starting
-# jq would take longer than writing the event to disk.
+# Records an event of the given kind. Each further argument is NAME=VALUE.
 record_event() {
   local kind="$1" fields=("${@:2}")
-  local field value event="{\"event\":\"${kind}\""
-  for field in "${fields[@]}"; do
-    value="${field#*=}"
-    value="${value//\\/\\\\}"
-    value="${value//\"/\\\"}"
-    event+=",\"${field%%=*}\":\"${value//[[:cntrl:]]/ }\""
-  done
-  record_events "${event}}"
+  local event
+  event=$(format_json_object event="${kind}" "${fields[@]}") || return 0
+  record_events "${event}"
 }
 
 # Writes events, one line of JSON each, to the log and to syslog. Until the preflight checks have passed, events are
 # only queued in memory (EVENT_QUEUE). So nothing is recorded by a dry run, or by a run that fails those checks.
 record_events() {
   local events="$1"
-  local event fields safe='event|recovery|user|login|title|status|changes|checksum|rule|steps|subject|effect|hosts?|database|nodes?|instance|without|tables'
+  local event fields safe='event|recovery|user|login|title|status|changes|checksum|rule|steps|subject|effect|hosts?|database|nodes?|instance|without|tables|state|commits'
   if [[ -n "${EVENT_QUEUE:-}" ]]; then
     printf '%s\n' "${events}" >>"${EVENT_QUEUE}" || true
     return 0
@@ -5607,7 +5639,7 @@ exit_after_failed_query() {
   if [[ "${code[0]:-}" =~ ([A-Za-z_]+)\+?=\$\( ]]; then subject="${BASH_REMATCH[1],,}"; fi
   if ((status > 128)); then cause="killed by signal $((status - 128))"; fi
   if ((status == 124)); then cause='timed out' option=" with --wait-factor $((4 * ${WAIT_FACTOR:-1}))"; fi
-  add_to_summary "Unread: ${subject}"
+  add_to_summary unread text="${subject}"
   die 1 "could not read ${subject//_/ } for ${caller} (line ${line}, ${cause})" \
     "run this script again${option}, to finish what is left: ${CURRENT_STEP:-the preflight checks and all steps}"
 }
@@ -5774,6 +5806,21 @@ notify_heartbeat() {
   local event="$1"
   if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then echo "${event}" >&"${PLAN_HEARTBEAT_FD}" || true; fi
 } 2>/dev/null
+
+# == json.sh
+
+# Prints a line of JSON: an object with a string for each argument, which has the form NAME=VALUE. The JSON is built by
+# hand, because starting jq would take longer than writing that line to disk.
+format_json_object() {
+  local field value members=''
+  for field in "$@"; do
+    value="${field#*=}"
+    value="${value//\\/\\\\}"
+    value="${value//\"/\\\"}"
+    members+=",\"${field%%=*}\":\"${value//[[:cntrl:]]/ }\""
+  done
+  printf '{%s}\n' "${members#,}"
+}
 
 # == lists.sh
 
@@ -6111,11 +6158,11 @@ debug() {
 # Prints a message only once per run of recover.sh, even if several of its scripts and dry runs report the same text.
 inform_once() {
   local text="$1"
-  if is_run_by_recover_sh && grep -qsxF -- "Said: ${text}" /dev/fd/8; then
+  if is_run_by_recover_sh && format_json_object kind=said text="${text}" | grep -qsxFf - /dev/fd/8; then
     debug "${text}"
   else
     info "${text}"
-    add_to_summary "Said: ${text}"
+    add_to_summary said text="${text}"
   fi
 }
 
@@ -6128,17 +6175,26 @@ warn() {
 # summary that recover.sh prints at the end.
 remind() {
   local text="$1"
-  if is_run_by_recover_sh; then add_to_summary "Reminder: ${text}"; else warn "${text}"; fi
+  if is_run_by_recover_sh; then add_to_summary reminder text="${text}"; else warn "${text}"; fi
 }
 
-# Succeeds if recover.sh has started this script. recover.sh collects lines for its final summary on descriptor 8.
+# Succeeds if recover.sh has started this script. recover.sh collects this script's reports on descriptor 8.
 is_run_by_recover_sh() { [[ -n "${PLAN_GUIDED:-}" ]]; }
 
-# Passes a line to recover.sh, for its prompts and its final summary. Does nothing without recover.sh.
+# Passes a report to recover.sh, as a line of JSON, for its prompts and its final summary. Each further argument is
+# NAME=VALUE. Does nothing without recover.sh.
 add_to_summary() {
-  local text="$1"
-  if is_run_by_recover_sh; then printf '%s\n' "${text}" >&8 || true; fi
+  local kind="$1" fields=("${@:2}")
+  if is_run_by_recover_sh; then format_json_object kind="${kind}" "${fields[@]}" >&8 || true; fi
 } 2>/dev/null
+
+# Succeeds if add_to_summary has been called with exactly these arguments, by any script of this run of recover.sh.
+is_in_summary() {
+  local kind="$1" fields=("${@:2}")
+  local report
+  report=$(format_json_object kind="${kind}" "${fields[@]}") || abort
+  has_match -xF -- "${report}" /dev/fd/8
+}
 
 # Succeeds if recover.sh is running interactively, and so can prompt the operator.
 can_prompt_operator() { [[ "${PLAN_GUIDED:-}" == 'interview' ]]; }
@@ -6146,7 +6202,7 @@ can_prompt_operator() { [[ "${PLAN_GUIDED:-}" == 'interview' ]]; }
 # Tells recover.sh to prompt the operator for an option after this script has exited.
 request_prompt_for_option() {
   local flag="$1" suggestion="$2"
-  add_to_summary "Request: ${flag} ${suggestion}"
+  add_to_summary request flag="${flag}" suggestion="${suggestion}"
 }
 
 # Prints advice, such as what to run next. Under recover.sh, only logs it, because recover.sh gives its own advice.
@@ -6168,7 +6224,7 @@ report_error() {
   local problem="${1//$'\n'/ }" fix="$2"
   info "ERROR: ${problem}"
   info "Fix: ${fix}"
-  add_to_summary "Error: ${problem}"$'\n'"Remedy: ${fix//$'\n'/ }"
+  add_to_summary error text="${problem}" fix="${fix}"
   printf '%s\n' "${problem}" 2>/dev/null >>"${ERROR_FILE:-/dev/null}" || true
   printf '%s\n' "${fix}" 2>/dev/null >>"${FIX_FILE:-/dev/null}" || true
 }
@@ -6547,6 +6603,7 @@ main() {
   fi
   if [[ -n "${OPTIONS[--fenced]:-}" ]]; then record_event fenced hosts="${OPTIONS[--fenced]}"; fi
   move_log_to_disk "$*"
+  add_to_summary applying
   record_new_addresses
   apply
   if is_step_of_another_script; then return 0; fi
@@ -6587,7 +6644,7 @@ show_steps() {
   print_dry_run_detail 'Preflight checks passed. With --apply, this script will:'
   apply
   if [[ -n "${IRREVERSIBLE}" ]]; then print_dry_run_detail "Cannot be undone: ${IRREVERSIBLE}"; fi
-  add_to_summary "Irreversible: ${IRREVERSIBLE}"
+  add_to_summary irreversible text="${IRREVERSIBLE}"
 }
 
 print_title() {
@@ -6604,10 +6661,10 @@ print_title() {
 print_review_section_title() {
   local last
   if ! is_run_by_recover_sh; then return 0; fi
-  last=$(sed -n 's/^Part: //p' /dev/fd/8 2>/dev/null | tail -n 1) || last=''
-  if [[ "${last}" == "${PART}" ]]; then return 0; fi
+  last=$(grep -s '^{"kind":"part"' /dev/fd/8 | tail -n 1) || last=''
+  if [[ "${last}" == *":\"${PART}\"}" ]]; then return 0; fi
   print_line "Part: ${PART}"
-  add_to_summary "Part: ${PART}"
+  add_to_summary part text="${PART}"
 }
 
 is_dry_run() { [[ -z "${OPTIONS[--apply]:-}" ]]; }

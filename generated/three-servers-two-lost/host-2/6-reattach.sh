@@ -799,7 +799,7 @@ report_fault_tolerance() {
   fi
   advise "${state}"
   record_event voters text="${state}"
-  add_to_summary "Cluster: ${state}"
+  add_to_summary cluster text="${state}"
   # recover.sh adds the servers one at a time, so having two voting members is normal for a while. Under recover.sh,
   # the warning therefore waits until the final verification.
   if ((count == 2)) && { ! is_run_by_recover_sh || [[ "${JOB}" == 'verify' ]]; }; then
@@ -1015,7 +1015,7 @@ has_unpublished_warnings() {
 # Prints the output of an etcdctl query, or exits.
 read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
 
-die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
+die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD:-}}" 'run this script again in a minute'; }
 
 # Prints the databases' state in etcd as one JSON object (see jq_decode_records), or exits. It has the recovery's keys,
 # Patroni's keys and the Control Plane's instances, all at one revision. Arguments are further key prefixes to read.
@@ -1201,12 +1201,14 @@ list_unknown_databases() {
 # Prints the database of each instance on this host. A Patroni scope (cluster name) has the form DATABASE:NODE.
 list_patroni_databases() { list_local_instances | sed 's/:.*//'; }
 
-# Prints SCOPE NAME for each instance that has a patroni.yaml on this host.
+# Prints SCOPE NAME PORT for each instance that has a patroni.yaml on this host. PORT is that of Patroni's API.
 list_local_instances() {
   local file
   list_patroni_configs | while IFS= read -r file; do
     if [[ -f "${file}" ]]; then
-      awk '/^(scope|name): / { gsub(/"/, ""); value[$1] = $2 } END { print value["scope:"], value["name:"] }' "${file}" || return
+      awk '{ gsub(/"/, "") } /^[a-z]/ { section = $1; value[$1] = $2 }
+        section == "restapi:" && $1 == "listen:" { port = $2; gsub(/^.*:|[^0-9]/, "", port) }
+        END { print value["scope:"], value["name:"], port }' "${file}" || return
     fi
   done
 }
@@ -1221,7 +1223,7 @@ warn_of_unknown_instances() {
     4<<<"${instances}")
   if [[ -z "${unknown}" ]]; then return 0; fi
   when=$(describe_time_of_missed_changes)
-  while read -r scope instance; do
+  while read -r scope instance _; do
     warning="${instance} on ${HOST} was added ${when}, and may have been the primary of ${scope}. Keep a copy of its \
 data, because adding the instance again rewinds it"
     # Change: etcdctl put plan-recovery/repairs/<instance> ...
@@ -3417,10 +3419,11 @@ get_database_tasks() {
   api_query "/v1/databases/${database}/tasks" -c '.tasks // [] | sort_by(.task_id)'
 }
 
-# Prints the instances that an operator has stopped through the API, and not started again.
+# Prints the instances that an operator has stopped through the API, and not started again. The optional second
+# argument is a task ID, or its beginning. That task and all later ones are then ignored.
 list_stopped_instances() {
-  local database="$1"
-  get_database_tasks "${database}" | jq_list_stopped_instances -nr
+  local database="$1" until="${2:-}"
+  get_database_tasks "${database}" | jq_list_stopped_instances -nr --arg until "${until}"
 }
 
 # == drift.sh
@@ -3553,10 +3556,10 @@ create_swarm_object() {
 
 # Reads a database's tasks, oldest first, and prints the instances that an operator has stopped and not started again.
 # The API also reports a crashed instance as stopped, so only the task history tells the two apart. An update or an
-# upgrade starts every instance.
+# upgrade starts every instance. If $until is not empty, only the tasks with a lower ID count.
 jq_list_stopped_instances() {
   jq '
-    reduce (input[] | select(.status == "completed")) as $task ([];
+    reduce (input[] | select(.status == "completed" and ($until == "" or .task_id < $until))) as $task ([];
       if $task.type == "stop_instance" then . + [$task.instance_id]
       elif $task.type == "start_instance" then . - [$task.instance_id]
       elif $task.type | IN("create", "update", "upgrade") then []
@@ -3695,6 +3698,7 @@ set_instances_aside() {
       run mkdir -p -- "${target}"
       # Change: mv <an old instance's directory> <next to it>/.before-${RECOVERY_ID}/...
       run mv -T --backup=numbered -- "${directory}" "${target}/${directory##*/}"
+      record_event set-aside instance="${directory##*/}" path="${target}/${directory##*/}"
       info "Moved ${directory} to ${target}"
     fi
     remove_old_instance_unit "${directory##*/}"
@@ -3884,10 +3888,10 @@ has_generated_config() {
 announce_planned_effect() {
   local subject="$1" effect="$2" description="$3"
   if is_dry_run; then
-    add_to_summary "Effect: ${subject} ${effect} ${description}"
+    add_to_summary effect subject="${subject}" effect="${effect}" text="${description}"
   elif ! has_operator_confirmed_script; then
     return 0
-  elif has_match -xF -- "Confirmed: ${subject} ${effect}" /dev/fd/8; then
+  elif is_in_summary confirmed subject="${subject}" effect="${effect}"; then
     record_event confirmed subject="${subject}" effect="${effect}" outcome="${description}"
   else
     exit_to_confirm_again "${subject} ${description}"
@@ -3914,7 +3918,7 @@ announce_planned_effects() {
 # Succeeds if recover.sh has shown a confirmation prompt for this very script, and the operator has agreed. Phases 2 to
 # 4 have no prompt of their own, because phase 1's prompt covers them. Likewise, a parent's prompt covers its child.
 has_operator_confirmed_script() {
-  can_prompt_operator && ! is_step_of_another_script && has_match -xF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
+  can_prompt_operator && ! is_step_of_another_script && is_in_summary confirmed script="${SELF##*/}"
 }
 
 # Adds an effect to IRREVERSIBLE, the description of what this run cannot undo.
@@ -3927,7 +3931,11 @@ add_irreversible_effect() {
 # `show`, and --status omits them.
 print_dry_run_detail() {
   local text="$1"
-  if [[ "${PLAN_GUIDED:-}" =~ interview|status ]]; then add_to_summary "Detail: ${text}"; else print_line "${text}"; fi
+  if [[ "${PLAN_GUIDED:-}" =~ interview|status ]]; then
+    add_to_summary detail text="${text}"
+  else
+    print_line "${text}"
+  fi
 }
 
 # == events.sh
@@ -3937,25 +3945,19 @@ print_dry_run_detail() {
 # Rule: an event is a line of JSON in the log, with fixed names. It is on disk before the script goes on, and syslog
 # gets its safe fields. A failure to record an event never stops a script, because a rollback must work on a full disk.
 
-# Records an event of the given kind. Each further argument is NAME=VALUE. The JSON is built by hand, because starting
-# jq would take longer than writing the event to disk.
+# Records an event of the given kind. Each further argument is NAME=VALUE.
 record_event() {
   local kind="$1" fields=("${@:2}")
-  local field value event="{\"event\":\"${kind}\""
-  for field in "${fields[@]}"; do
-    value="${field#*=}"
-    value="${value//\\/\\\\}"
-    value="${value//\"/\\\"}"
-    event+=",\"${field%%=*}\":\"${value//[[:cntrl:]]/ }\""
-  done
-  record_events "${event}}"
+  local event
+  event=$(format_json_object event="${kind}" "${fields[@]}") || return 0
+  record_events "${event}"
 }
 
 # Writes events, one line of JSON each, to the log and to syslog. Until the preflight checks have passed, events are
 # only queued in memory (EVENT_QUEUE). So nothing is recorded by a dry run, or by a run that fails those checks.
 record_events() {
   local events="$1"
-  local event fields safe='event|recovery|user|login|title|status|changes|checksum|rule|steps|subject|effect|hosts?|database|nodes?|instance|without|tables'
+  local event fields safe='event|recovery|user|login|title|status|changes|checksum|rule|steps|subject|effect|hosts?|database|nodes?|instance|without|tables|state|commits'
   if [[ -n "${EVENT_QUEUE:-}" ]]; then
     printf '%s\n' "${events}" >>"${EVENT_QUEUE}" || true
     return 0
@@ -4020,7 +4022,7 @@ exit_after_failed_query() {
   if [[ "${code[0]:-}" =~ ([A-Za-z_]+)\+?=\$\( ]]; then subject="${BASH_REMATCH[1],,}"; fi
   if ((status > 128)); then cause="killed by signal $((status - 128))"; fi
   if ((status == 124)); then cause='timed out' option=" with --wait-factor $((4 * ${WAIT_FACTOR:-1}))"; fi
-  add_to_summary "Unread: ${subject}"
+  add_to_summary unread text="${subject}"
   die 1 "could not read ${subject//_/ } for ${caller} (line ${line}, ${cause})" \
     "run this script again${option}, to finish what is left: ${CURRENT_STEP:-the preflight checks and all steps}"
 }
@@ -4210,6 +4212,21 @@ notify_heartbeat() {
   local event="$1"
   if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then echo "${event}" >&"${PLAN_HEARTBEAT_FD}" || true; fi
 } 2>/dev/null
+
+# == json.sh
+
+# Prints a line of JSON: an object with a string for each argument, which has the form NAME=VALUE. The JSON is built by
+# hand, because starting jq would take longer than writing that line to disk.
+format_json_object() {
+  local field value members=''
+  for field in "$@"; do
+    value="${field#*=}"
+    value="${value//\\/\\\\}"
+    value="${value//\"/\\\"}"
+    members+=",\"${field%%=*}\":\"${value//[[:cntrl:]]/ }\""
+  done
+  printf '{%s}\n' "${members#,}"
+}
 
 # == lists.sh
 
@@ -4543,11 +4560,11 @@ debug() {
 # Prints a message only once per run of recover.sh, even if several of its scripts and dry runs report the same text.
 inform_once() {
   local text="$1"
-  if is_run_by_recover_sh && grep -qsxF -- "Said: ${text}" /dev/fd/8; then
+  if is_run_by_recover_sh && format_json_object kind=said text="${text}" | grep -qsxFf - /dev/fd/8; then
     debug "${text}"
   else
     info "${text}"
-    add_to_summary "Said: ${text}"
+    add_to_summary said text="${text}"
   fi
 }
 
@@ -4556,14 +4573,23 @@ warn() {
   inform_once "WARNING: ${text}"
 }
 
-# Succeeds if recover.sh has started this script. recover.sh collects lines for its final summary on descriptor 8.
+# Succeeds if recover.sh has started this script. recover.sh collects this script's reports on descriptor 8.
 is_run_by_recover_sh() { [[ -n "${PLAN_GUIDED:-}" ]]; }
 
-# Passes a line to recover.sh, for its prompts and its final summary. Does nothing without recover.sh.
+# Passes a report to recover.sh, as a line of JSON, for its prompts and its final summary. Each further argument is
+# NAME=VALUE. Does nothing without recover.sh.
 add_to_summary() {
-  local text="$1"
-  if is_run_by_recover_sh; then printf '%s\n' "${text}" >&8 || true; fi
+  local kind="$1" fields=("${@:2}")
+  if is_run_by_recover_sh; then format_json_object kind="${kind}" "${fields[@]}" >&8 || true; fi
 } 2>/dev/null
+
+# Succeeds if add_to_summary has been called with exactly these arguments, by any script of this run of recover.sh.
+is_in_summary() {
+  local kind="$1" fields=("${@:2}")
+  local report
+  report=$(format_json_object kind="${kind}" "${fields[@]}") || abort
+  has_match -xF -- "${report}" /dev/fd/8
+}
 
 # Succeeds if recover.sh is running interactively, and so can prompt the operator.
 can_prompt_operator() { [[ "${PLAN_GUIDED:-}" == 'interview' ]]; }
@@ -4571,7 +4597,7 @@ can_prompt_operator() { [[ "${PLAN_GUIDED:-}" == 'interview' ]]; }
 # Tells recover.sh to prompt the operator for an option after this script has exited.
 request_prompt_for_option() {
   local flag="$1" suggestion="$2"
-  add_to_summary "Request: ${flag} ${suggestion}"
+  add_to_summary request flag="${flag}" suggestion="${suggestion}"
 }
 
 # Prints advice, such as what to run next. Under recover.sh, only logs it, because recover.sh gives its own advice.
@@ -4593,7 +4619,7 @@ report_error() {
   local problem="${1//$'\n'/ }" fix="$2"
   info "ERROR: ${problem}"
   info "Fix: ${fix}"
-  add_to_summary "Error: ${problem}"$'\n'"Remedy: ${fix//$'\n'/ }"
+  add_to_summary error text="${problem}" fix="${fix}"
   printf '%s\n' "${problem}" 2>/dev/null >>"${ERROR_FILE:-/dev/null}" || true
   printf '%s\n' "${fix}" 2>/dev/null >>"${FIX_FILE:-/dev/null}" || true
 }
@@ -4984,6 +5010,7 @@ main() {
   fi
   if [[ -n "${OPTIONS[--fenced]:-}" ]]; then record_event fenced hosts="${OPTIONS[--fenced]}"; fi
   move_log_to_disk "$*"
+  add_to_summary applying
   record_new_addresses
   apply
   if is_step_of_another_script; then return 0; fi
@@ -5024,7 +5051,7 @@ show_steps() {
   print_dry_run_detail 'Preflight checks passed. With --apply, this script will:'
   apply
   if [[ -n "${IRREVERSIBLE}" ]]; then print_dry_run_detail "Cannot be undone: ${IRREVERSIBLE}"; fi
-  add_to_summary "Irreversible: ${IRREVERSIBLE}"
+  add_to_summary irreversible text="${IRREVERSIBLE}"
 }
 
 print_title() {
@@ -5041,10 +5068,10 @@ print_title() {
 print_review_section_title() {
   local last
   if ! is_run_by_recover_sh; then return 0; fi
-  last=$(sed -n 's/^Part: //p' /dev/fd/8 2>/dev/null | tail -n 1) || last=''
-  if [[ "${last}" == "${PART}" ]]; then return 0; fi
+  last=$(grep -s '^{"kind":"part"' /dev/fd/8 | tail -n 1) || last=''
+  if [[ "${last}" == *":\"${PART}\"}" ]]; then return 0; fi
   print_line "Part: ${PART}"
-  add_to_summary "Part: ${PART}"
+  add_to_summary part text="${PART}"
 }
 
 is_dry_run() { [[ -z "${OPTIONS[--apply]:-}" ]]; }

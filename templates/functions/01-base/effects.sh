@@ -52,5 +52,9 @@ add_irreversible_effect() {
 # `show`, and --status omits them.
 print_dry_run_detail() {
   local text="$1"
-  if [[ "${PLAN_GUIDED:-}" =~ interview|status ]]; then add_to_summary detail text="${text}"; else print_line "${text}"; fi
+  if [[ "${PLAN_GUIDED:-}" =~ interview|status ]]; then
+    add_to_summary detail text="${text}"
+  else
+    print_line "${text}"
+  fi
 }

@@ -18,7 +18,7 @@ load_restore_plan() {
   fi
 }
 
-# Exits unless any file named by --save-plan can be created, is empty, or is an earlier restore plan.
+# Exits unless any file named by --save-plan can be created, or is empty. Somebody may have approved an earlier plan there.
 require_writable_plan_file() {
   local file="${OPTIONS['--save-plan']:-}"
   if [[ -z "${file}" ]]; then
@@ -27,8 +27,8 @@ require_writable_plan_file() {
     if [[ ! -d "${file%/*}/" || ! -w "${file%/*}/" ]]; then
       die 64 "cannot create ${file}" 'give --save-plan a file in a writable directory'
     fi
-  elif [[ ! -f "${file}" ]] || { [[ -s "${file}" ]] && ! has_match -m 1 -E '"format": ?"restore-plan/1"' -- "${file}"; }; then
-    die 64 "${file} exists, and is not a restore plan" 'give --save-plan another file name'
+  elif [[ ! -f "${file}" || -s "${file}" ]]; then
+    die 64 "${file} exists already" 'give --save-plan another file name'
   fi
 }
 

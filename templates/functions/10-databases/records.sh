@@ -3,7 +3,7 @@
 # Prints the output of an etcdctl query, or exits.
 read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
 
-die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
+die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD:-}}" 'run this script again in a minute'; }
 
 # Prints the databases' state in etcd as one JSON object (see jq_decode_records), or exits. It has the recovery's keys,
 # Patroni's keys and the Control Plane's instances, all at one revision. Arguments are further key prefixes to read.

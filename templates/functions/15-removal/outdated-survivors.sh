@@ -9,7 +9,8 @@
 # lost, unless its node has another surviving instance that was running.
 select_outdated_survivors() {
   local database="$1" lost_hosts="$2"
-  local file="${SHARED_SCRATCH}/databases/${database}/database.json" last_report time first_later_id stopped instances instance
+  local file="${SHARED_SCRATCH}/databases/${database}/database.json"
+  local last_report time first_later_id stopped instances instance
   last_report=$(jq -r --arg lost "${lost_hosts}" \
     'map(select(IN(.id; $lost / "," | .[]) and .status.state != "healthy").status.updated_at) | max // empty' <<<"${HOST_RECORDS}")
   if [[ -z "${last_report}" ]]; then return 0; fi

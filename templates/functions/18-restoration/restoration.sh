@@ -9,8 +9,9 @@ plan_database_restores() {
   for database in ${requested}; do
     if ! is_listed "${database}" "${OPTIONS[--database]:-${database}}"; then continue; fi
     run_isolated plan_database_restore "${database}"
+    if has_job_failed "${database}"; then continue; fi
     directory="${SHARED_SCRATCH}/databases/${database}"
-    if ! has_job_failed "${database}" && [[ -s "${directory}/creation.json" ]]; then DATABASES_TO_RESTORE+=("${database}"); fi
+    if [[ -s "${directory}/creation.json" ]]; then DATABASES_TO_RESTORE+=("${database}"); fi
   done
 }
 

@@ -14,14 +14,16 @@ def next_step:
   | .run as $run | .run.options as $options | (.host == .recovery_host) as $is_recovery_host
   | ($options["--status"] // $options["--json"] | . != null) as $is_status
   | ($options["--yes"] != null and ($is_status | not)) as $is_unattended
-  | [list_unreplaced_hosts] as $unreplaced
+  | [select(.cluster.etcd == "read") | list_unreplaced_hosts] as $unreplaced # only etcd knows the retired ones
 
   # ---- Which script on this host may run, and when this host has to wait for another.
   | def is_here: .host == $state.host;
 
     # Hosts return in any order, so another host's script may be pending although this run has passed it.
-    def is_due: .is_needed and (.index >= $run.position
-      or ($state.cluster.api == "up" and (is_here or is_phase or .role == "client-swarm" | not)));
+    def may_be_revisited: $state.cluster.api == "up" and (is_here or is_phase or .role == "client-swarm" | not);
+    # A machine without a login cannot read which hosts the operator has given up, so it sends nobody to a third host.
+    def is_out_of_sight: ($state.cluster | .api == "up" and .etcd == "unasked") and (is_here or .host == $state.recovery_host | not);
+    def is_due: .is_needed and (.index >= $run.position or may_be_revisited) and (is_out_of_sight | not);
 
     # With --yes, an option has to confirm every lost host, because the first removal drops the nodes of them all.
     def lacks_confirmation: .target as $target | .role == "remove" and $is_unattended
@@ -142,6 +144,5 @@ def next_step:
       then . + {action: "unread", script: null, stage: "outage"} else . end
     | .left = [(select(.action == "join-first") | "the databases need attention, as described above"),
       (select(.stage == "end" and .elsewhere == null) | "database \($state.databases.unrestored[]?) has not been restored"),
-      (select($state.cluster.etcd == "read")
-        | select(.stage == "end" or .action == "join-first" or [.stage, .action] == ["clients", "hand-over"])
+      (select(.stage == "end" or .action == "join-first" or [.stage, .action] == ["clients", "hand-over"])
         | "\($unreplaced[].id) has not been replaced")];

@@ -181,7 +181,7 @@ test('phases 1 to 4 stay short enough to review, because only check.sh probes th
     getScript(planOf(three), `s-1/${name}.sh`),
   );
   const countLines = (text = '') => text.split('\n').length - 1;
-  expect(countLines(phases[0])).toBeLessThanOrEqual(3500);
+  expect(countLines(phases[0])).toBeLessThanOrEqual(3550);
   expect(countLines(phases.join(''))).toBeLessThanOrEqual(11_000);
   expect(phases.join('')).not.toContain('probe_server');
 });

@@ -122,7 +122,18 @@ test('each node has its outages, what it went on without, who did that, and what
   expect(timeline.losses.map(({ text }) => text)).toContain(`3 commits that only ${other} had`);
   expect(
     /### Database nodes\n\n(.*?)\n\n/su.exec(formatTimeline(timeline))?.[1],
-  ).toMatchInlineSnapshot();
+  ).toMatchInlineSnapshot(`
+    "- app:n1
+      - Accepted writes whenever the scripts looked
+      - Still open in app: that
+    - app:n2
+      - Accepted no writes at 2027-01-01T00:00:01Z (held), and accepted them again at 2027-01-01T00:00:08Z
+      - Accepted no writes at 2027-01-01T00:00:14Z (down), and was not seen to accept them again
+      - 2027-01-01T00:00:07Z on a, by kim: Promoted app-n2-aaa on a to primary of app:n2, without any commit that only app-n2-bbb had
+      - 2027-01-01T00:00:09Z on a, by kim: The node has gone on without 3 commits that only app-n2-bbb had
+      - 2027-01-01T00:00:11Z on a, by kim: Set the data of app-n2-bbb aside, in /data/aside
+      - Still open in app: that"
+  `);
 });
 
 test.each([
@@ -161,6 +172,7 @@ test.each([
   [run('verify', null, ['verified']), true],
   [run('verify', null), false],
   [run('verify', 1, ['verified']), false],
+  [run('verify', 3, ['verified']), true],
 ])(
   'a power cut after the checks have passed does not change the verdict (%#)',
   (lines, isVerified) => {

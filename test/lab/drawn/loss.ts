@@ -72,7 +72,7 @@ export async function recover(incident: Incident, loss: Loss): Promise<string> {
     screen = (
       await incident.attempt(
         recoveryHost,
-        `bash recover.sh${options} --save-plan /root/restore.json`,
+        `bash recover.sh${options} --save-plan /root/restore-${Date.now()}.json`,
       )
     ).output;
   }

@@ -116,7 +116,7 @@ const faultWhileChecking: Variation = {
   name: 'a plan is saved and applied',
   // Only status 3 means that a plan was saved. A rerun after phase 4 saves none, and ends with its own status.
   editWords: (words) =>
-    `${savePlan(words)} ; saved=$? ; test $saved = 3 || exit $saved ; bash ${applyPlan(words)}`.split(
+    `${savePlan(words)} ; saved=$? ; test $saved != 3 || { bash ${applyPlan(words)} ; saved=$? ; } ; : >/root/restore-plan.json ; exit $saved`.split(
       ' ',
     ),
 };

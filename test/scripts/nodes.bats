@@ -1,0 +1,57 @@
+#!/usr/bin/env bats
+# The table of nodes tells the operator which applications can write, and the next step is the one that ends an outage.
+load case
+load ../hazards/replicas
+
+@test "the table follows a node from its hold to its new primary, and its host is the first to return" {
+  with_replica "${three}" host-3 host-1
+  lose_quorum
+  recovered host-1 'Log in to host-2' "${fenced[@]}"
+  assert_line --regexp 'app:n1 +read-only +- +host-1 +its instance on host-3$'
+  assert_line --regexp 'app:n2 +down +- +- +its instance on host-2$'
+
+  recovered host-2 'Log in to host-3'
+  assert_line --regexp 'app:n2 +writable +host-2 +- +-$'
+  recover host-1 --json
+  assert_equal "$(sed -n '/^{$/,/^}$/p' <<<"${output}" | jq -c '[.incident.stage, .hosts[].membership, .nodes[].awaited_hosts]')" \
+    '["open","member","member","absent",["host-3"],[]]'
+
+  recovered host-3 'Log in to host-1'
+  assert_line --regexp 'app:n1 +writable +host-3 +host-1 +-$'
+  run grep -ho '"node":"app:n1","state":"[a-z-]*"' "$(data_path host-1 plan-recovery/log)" "$(data_path host-3 plan-recovery/log)"
+  assert_output --regexp 'held.*read-only.*writable'
+}
+
+@test "a host that no node needs waits for the one that ends an outage" {
+  with_replica "${three}" host-3 host-1
+  in_world edit_database app '.spec.nodes |= .[:1]'
+  in_world deploy_database app
+  lose_quorum
+  recovered host-1 'Log in to host-3' "${fenced[@]}"
+}
+
+@test "without quorum, the table has the instances on this host" {
+  local bundle
+  for bundle in "${three}" systemd; do
+    with_replica "${bundle}" host-1 host-2
+    in_world write_patroni_configs
+    lose_quorum
+    pass_time 60
+    recover host-1 --status
+    assert_line --regexp 'app:n1 +read-only +- +host-1 +etcd$'
+    assert_line --partial 'That table has only the instances on host-1'
+    end_world
+  done
+}
+
+@test "a database is INCOMPLETE while a replacement is pending, and ok once that host is retired" {
+  world_after "${verify}"
+  lose_hosts host-3
+  recovered host-1 'Log in to host-3' --replace host-3
+  assert_line --regexp 'app +INCOMPLETE .*host-3 was removed'
+  assert_line --regexp 'app:n3 +down +- +- +a new copy on host-3$'
+  refute_output --partial '--accept'
+  recovered host-1 'The recovery is finished' --retire host-3
+  assert_line --regexp 'app +ok '
+  refute_output --partial 'app:n3'
+}
