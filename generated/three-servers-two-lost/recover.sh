@@ -765,7 +765,8 @@ handle_script_failure() {
     POSTPONED="${script}"
     return
   fi
-  if is_one_of "${role}" verify re-add && ((status == 1 || status == 75)); then
+  # While the incident is open, verification has failed on the hosts, and not on a database.
+  if [[ "${role}" == 're-add' || ("${role}" == 'verify' && "${INCIDENT}" != open*) ]] && ((status == 1 || status == 75)); then
     refer_to_unreplaced_server "${status}"
   fi
   if [[ -n "${REMEDY}" ]]; then finish "${status}" stopped "Next: ${REMEDY}" "${script}"; fi
@@ -1747,7 +1748,7 @@ finish_with_recovery_result() {
   local undecided
   undecided=$(get_databases_awaiting_decision "${INCIDENT}")
   if [[ -n "${undecided}" ]]; then
-    finish 3 here "The cluster is back, but ${undecided} still needs your decision. Do what the table above says, then run recover.sh again."
+    finish 3 here "The cluster is back, but ${undecided} still needs your decision. Do what the table of databases says, then run recover.sh again."
   fi
   if [[ "${HOST}" != "${RECOVERY_HOST}" ]]; then
     stop_if_verification_is_outdated
@@ -3118,7 +3119,8 @@ jq_list_nodes() {
       # Describes a node from its instances. The first outage that applies is reported.
       def describe_node: .[0] as {$scope, $database} | map(select(.is_running)) as $running
         | ($running | map(select(.is_primary)) | sort_by(.id != $keys["\($scope)/leader"])[0]) as $primary
-        | (map(select(.is_running | not)) | hosts) as $absent | ($absent - $given_up) as $awaited
+        | (map(select(.is_running | not)) | hosts) as $absent
+        | ($absent - $given_up - ($records.removed[$database].lost_hosts // [])) as $awaited
         | (if $running == [] then "down" else "read-only" end) as $without_primary
         | {node: $scope, primary: $primary.host, replicas: ($running - [$primary] | hosts), awaited_hosts: []} + first(
           outage("down"; IN(($scope / ":")[1]; $records.removed[$database].closed[]?); "its copy to be verified"),
@@ -4435,7 +4437,7 @@ jq_print_next_step() {
       # ---- The table. The first row that applies is chosen.
         {action: null, script: null, position: $run.position, skipped: [], elsewhere: null, is_blocked: false}
         | stage("failure") # etcd must not lack a voting member for as long as a database may take to repair
-          | send("join-first"; select($run.failure == "databases" and $state.incident.stage != "open") | next_server_replacement)
+          | send("join-first"; select($run.failure == "databases") | next_server_replacement)
           | hand_over(select($run.failure == "promotion") | $scripts[] | select(is_due and .is_pending and is_passed_by_promote))
           | choose("stop"; $run.failure)
         | stage("outage")

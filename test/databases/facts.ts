@@ -268,6 +268,7 @@ const replicatedInstance = describeObject({
   scope: [text, 'Its node, as DATABASE:NODE.'],
   created_at: [text, 'When it was created, which tells it from one that was added again.'],
   quarantine: [z.looseObject({}), 'The record of its quarantine, if it has one.'],
+  is_given_up: [flag, 'Its host has left the cluster before the database could drop it.'],
 });
 
 /** The first input of decide-hold.jq. */
@@ -288,6 +289,7 @@ export const heldNode = describeObject({
 const answer = describeObject({
   state: [state, 'Where it is in its WAL. Without this, it has not answered.'],
   has_data: [flag, 'It is not running, but its data is on this host.'],
+  is_locked_out: [flag, 'It has lost its etcd login with its host, and can never start again.'],
 });
 
 /** Each further input: a round of answers by instance, or why this host does not query the database at all. */

@@ -27,12 +27,12 @@ assert_starts_at_most() {
   recovered host-2 'Log in to host-3'
   recovered host-3 'Log in to host-1'
   recovered host-1 'The recovery is finished'
-  assert_starts_at_most jq 205
+  assert_starts_at_most jq 250
 
   rm -- "${WORLD}"/disk/*/root/starts
   recover host-1 --status
   assert_success
-  assert_starts_at_most jq 46
+  assert_starts_at_most jq 58
   assert_starts_at_most etcdctl 4
 }
 

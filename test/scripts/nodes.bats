@@ -55,3 +55,16 @@ load ../hazards/replicas
   assert_line --regexp 'app +ok '
   refute_output --partial 'app:n3'
 }
+
+@test "a held node does not wait for an instance that a removal has locked out" {
+  local cluster
+  with_replica "${three}" host-2 host-1
+  lose_quorum
+  recovered host-1 'Log in to host-2' "${fenced[@]}"
+  cluster=$(get_state current)
+  set_state "keys/${cluster}/plan-recovery%removed%app" '{"hosts":{},"lost_hosts":["host-2"]}'
+  fails 75 'these nodes still have no primary: app:n1' "${three}/databases/promote.sh@host-1"
+  set_state "keys/${cluster}/.deleted-instance-app-n1-host2" yes
+  applied "${three}/databases/promote.sh@host-1"
+  assert_primary host-1 '0 1'
+}

@@ -49,7 +49,7 @@ print_decision() {
   done
   eval "${observations}"
   update_lost_host_decisions
-  decide
+  decide "${FAILURE:-}"
   read -r script _ host target _ <<<"${ROW}"
   if [[ "${target}" == "${host}" ]]; then target=''; fi
   left="${LEFT//[\[\]\"]/}"
@@ -121,6 +121,8 @@ ROWS
 @test "decisions about databases" {
   assert_decisions three-servers-two-lost <<'ROWS'
 host-1 | start  | OPTIONS[--writes-paused]=yes   | run databases/re-add
+host-1 | re-add | FAILURE=databases       | stop
+host-1 | re-add | FAILURE=databases REGISTERED_HOSTS=host-1,host-2 | join-first host-3/6-join: the databases need attention, as described above,host-3 has not been replaced
 host-1 | re-add | POSTPONED=x             | run host-1/8-verify
 host-1 | verify | POSTPONED=x             | postponed
 host-1 | verify | OPTIONS[--database]=app | other-databases

@@ -49,7 +49,7 @@ load case
   world_before "${start}"
   killed_at 'docker service update*' "${start}"
   set_control_plane host-2 stuck
-  recovered host-1 'Next: host-2/6-reattach.sh' "${fenced[@]}"
+  recovered host-1 'Next: host-3/6-reattach.sh' "${fenced[@]}" # the node on host-2 is running
   assert [ ! -e "$(run_dir host-1 2)" ]
 }
 

@@ -50,7 +50,7 @@ edit_plan() {
   assert_ended 3
   assert_line --index -1 --partial "bash recover.sh --yes --plan ${saved} --fenced host-2,host-3"
   assert_equal "$(changes)" ''
-  recovered host-1 'Next: host-2/6-reattach.sh' --plan "${saved}" "${fenced[@]}"
+  recovered host-1 'Next: host-3/6-reattach.sh' --plan "${saved}" "${fenced[@]}"
   assert_output --partial 'Promoting app-n1-host1'
   cmp -- "${WORLD}/disk/host-1${saved}" "$(run_dir host-1)/restore-plan.json"
   assert_file_contains "$(here plan-recovery/log)" '"subject":"app:n1","effect":"is-promoted-if-caught-up"'

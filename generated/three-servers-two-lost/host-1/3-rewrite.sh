@@ -613,10 +613,11 @@ jq_decode_records() {
 #   synchronous   with synchronous_mode, the instances that are sure to have every acknowledged commit. If a
 #                 commit needs only some of the standbys (quorum mode), only the primary is sure to have it
 #   instances     the node's instances. `is_registered` means that an instance has a Patroni member key, and so could
-#                 become the leader. `quarantine` is the record of its quarantine, or null
+#                 become the leader. `quarantine` is the record of its quarantine, or null. `is_given_up` means that
+#                 its host has left the cluster before the database could drop it
 jq_list_replicated_nodes() {
   jq '
-    . as {$instances, $holds, $quarantine, patroni: $keys}
+    . as {$instances, $holds, $quarantine, $removed, patroni: $keys}
     | [$keys | to_entries[] | (.key / "/") as [$scope, $kind, $id] | select($kind == "members")
       | {$scope, $id, timeline: .value.timeline?}] as $members
     | [($instances, $members | group_by(.scope)[] | select(length > 1)[0].scope),
@@ -631,6 +632,7 @@ jq_list_replicated_nodes() {
       synchronous: ($keys["\($scope)/sync"] | if $mode | IN("null", "false", "off") then null
         elif $mode == "quorum" and .quorum != 0 then [.leader] else [.leader] + (.sync_standby // "") / "," end),
       instances: [$instances[] | select(.scope == $scope) | .is_registered = IN(.id; $registered[].id)
+        | .is_given_up = IN(.host; $removed[($scope / ":")[0]].lost_hosts[]?)
         | .id as $id | .quarantine = [$quarantine[]? | select(.id == $id)][0]]}' "$@"
 }
 

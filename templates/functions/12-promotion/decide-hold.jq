@@ -2,13 +2,13 @@
 # latest commits of every other instance, because Patroni rewinds the others and discards their newer
 # commits.
 # The node waits for an absent instance, unless one of these is true:
-#   - the instance's host is destroyed
+#   - the instance's host is destroyed, or a removal has taken away the instance's etcd login
 #   - the operator has given --promote, whose value is $named
 #   - the host is fenced, and a survivor has all the WAL that the old primary had reported to etcd
 # Reads the node, its instances' answers, and the servers that still run the old cluster. Prints the node
 # with an `outcome`, such as "promote". The field `missing` lists the instances that it has to wait for.
 def is_named: IN($named / "," | .[]);
-def is_destroyed: IN(.host; $destroyed / "," | .[]);
+def is_destroyed: .is_locked_out or IN(.host; $destroyed / "," | .[]);
 def is_fenced($node): IN(.host; $node.fenced[]);
 # Returns an outcome only if its condition is true. The first outcome that is returned becomes the decision.
 def outcome($outcome; condition; $missing): select(condition) | {$outcome, $missing};

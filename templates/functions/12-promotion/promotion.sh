@@ -109,17 +109,20 @@ describe_old_cluster() {
 }
 
 # Prints, as JSON, the facts needed to choose which instance of a held node to promote:
-#   - for a stopped instance, whether its data is on this host
+#   - for a stopped instance, whether its data is on this host, or whether a removal has locked it out for good
 #   - for a running instance, its state, and whether it has the latest commits of each other running instance
 # Comparing LSNs would not be enough: after a failover, two instances may have different WAL up to the same LSN.
 query_held_node_instances() {
   local database="$1" node="$2"
-  local listing id host is_registered running='' directory sql states commits others description
+  local listing id host is_registered is_given_up running='' users directory sql states commits others description
   local -a queries=()
-  listing=$(jq -r '.instances[] | "\(.id) \(.host) \(.is_registered)"' <<<"${node}")
-  while read -r id host is_registered; do
+  listing=$(jq -r '.instances[] | "\(.id) \(.host) \(.is_registered) \(.is_given_up)"' <<<"${node}")
+  while read -r id host is_registered is_given_up; do
     if [[ "${is_registered}" == 'true' ]]; then
       running+=" ${id}"
+    elif [[ "${is_given_up}" == 'true' ]]; then
+      users=$(read_etcd user list </dev/null)
+      if ! is_listed "instance-${id}" "${users}"; then echo "{\"${id}\": {\"is_locked_out\": true}}"; fi
     elif [[ "${host}" == "${HOST}" ]]; then
       directory=$(retry_once get_instance_directory "${database}" "${id}" </dev/null) \
         || die 75 "could not read from etcd where ${id} has its data, so nothing is promoted" 'run this script again'

@@ -20,7 +20,8 @@ def outage($state; condition; waits_for): select(condition) | {$state, waits_for
   # Describes a node from its instances. The first outage that applies is reported.
   def describe_node: .[0] as {$scope, $database} | map(select(.is_running)) as $running
     | ($running | map(select(.is_primary)) | sort_by(.id != $keys["\($scope)/leader"])[0]) as $primary
-    | (map(select(.is_running | not)) | hosts) as $absent | ($absent - $given_up) as $awaited
+    | (map(select(.is_running | not)) | hosts) as $absent
+    | ($absent - $given_up - ($records.removed[$database].lost_hosts // [])) as $awaited
     | (if $running == [] then "down" else "read-only" end) as $without_primary
     | {node: $scope, primary: $primary.host, replicas: ($running - [$primary] | hosts), awaited_hosts: []} + first(
       outage("down"; IN(($scope / ":")[1]; $records.removed[$database].closed[]?); "its copy to be verified"),

@@ -100,7 +100,7 @@ def next_step:
   # ---- The table. The first row that applies is chosen.
     {action: null, script: null, position: $run.position, skipped: [], elsewhere: null, is_blocked: false}
     | stage("failure") # etcd must not lack a voting member for as long as a database may take to repair
-      | send("join-first"; select($run.failure == "databases" and $state.incident.stage != "open") | next_server_replacement)
+      | send("join-first"; select($run.failure == "databases") | next_server_replacement)
       | hand_over(select($run.failure == "promotion") | $scripts[] | select(is_due and .is_pending and is_passed_by_promote))
       | choose("stop"; $run.failure)
     | stage("outage")
