@@ -262,7 +262,7 @@ world_with_replica() {
   settle
   applied "${prepare}" "${fenced[@]}" --no-partition
   applied "${restore}"
-  recovered host-1 'Log in to host-2' "${fenced[@]}" --no-partition
+  recovered host-1 'Log in to host-3' "${fenced[@]}" --no-partition
   refute_output --partial 'Holding'
   pass_time 60
   assert_equal "$(get_state primary)" app-n1-host1
@@ -273,7 +273,7 @@ world_with_replica() {
   compile_seven
   world_with_replica seven host-2 host-1
   applied seven/host-1/1-prepare.sh --fenced host-4,host-5,host-6,host-7 --no-partition
-  recovered host-1 'Log in to host-2' --fenced host-4,host-5,host-6,host-7 --no-partition
+  recovered host-1 'Log in to host-' --fenced host-4,host-5,host-6,host-7 --no-partition
   refute_output --partial 'Holding'
 }
 

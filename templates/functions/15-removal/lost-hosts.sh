@@ -16,11 +16,13 @@ list_lost_hosts_of_database() {
 # Succeeds if a host has left the cluster, but a database that still exists has not dropped that host yet.
 has_lost_instances_in_databases() {
   local host="$1"
-  local records
+  local records databases
   if is_registered "${host}"; then return 1; fi
-  records=$(read_etcd_database_state) || abort
-  # shellcheck disable=SC2016  # a jq variable
-  is_true --arg host "${host}" 'any(.removed[.instances[].database].lost_hosts[]?; . == $host)' <<<"${records}"
+  records=$(get_keys_below plan-recovery/removed/) || abort
+  databases=$(list_databases) || abort
+  # shellcheck disable=SC2016  # jq variables
+  is_true --arg host "${host}" --arg databases "${databases}" \
+    'any(.[$databases / "\n" | .[]].lost_hosts[]?; . == $host)' <<<"${records}"
 }
 
 # Exits unless every database can drop the host, or nothing shows that the host still has its disk. The instances on

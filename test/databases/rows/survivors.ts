@@ -120,8 +120,9 @@ export async function startSurvivors(schema: string) {
     );
   }
 
-  /** As the Control Plane does once it has removed host-3. */
+  /** As the Control Plane does once it has removed host-3. That host is retired, so the database lacks no copy. */
   function forgetN3(): void {
+    cluster.etcd.set('plan-recovery/retired/host-3', 'yes');
     const drop = hasSpock ? 'SELECT spock.sub_drop(sub_name)' : 'DELETE';
     for (const node of ['n1', 'n2'] as const) {
       sql(node, `${drop} FROM spock.subscription WHERE sub_name ~ 'n3'`);
