@@ -99,7 +99,7 @@ finish_recovery() {
   in_world fail_over
   lose_quorum
   cp -a "${WORLD}/tmp/keys/." "${WORLD}/state/keys/old"
-  recovered host-1 'Log in to host-2' "${fenced[@]}" --no-partition
+  recovered host-1 'Log in to host-3' "${fenced[@]}" --no-partition
   recovered host-2 'Log in to host-3'
   assert_equal "$(get_rows host-2 'pgdata.set-aside-*')" '0 1 2 3 4'
 }
@@ -108,7 +108,7 @@ finish_recovery() {
 @test "with current data, a primary that survived is not held, and its replica rejoins as it is" {
   with_replica "${three}" host-1 host-2
   lose_quorum
-  recovered host-1 'Log in to host-2' "${fenced[@]}" --no-partition
+  recovered host-1 'Log in to host-3' "${fenced[@]}" --no-partition
   assert_not_ran 'put /patroni'
   assert_primary host-1 '0 1'
   recovered host-2 'Log in to host-3'
@@ -120,7 +120,7 @@ finish_recovery() {
 @test "with current data, phase 4 promotes the replica of a fenced primary, which later follows it" {
   with_replica "${three}" host-2 host-1
   lose_quorum
-  recovered host-1 'Log in to host-2' "${fenced[@]}" --no-partition
+  recovered host-1 'Log in to host-3' "${fenced[@]}" --no-partition
   assert_output --regexp 'Part: Restoring quorum.*4-start.*Part: Promotion.*Promoting app-n1-host1'
   assert_equal "$(grep -c 'Part: ' <<<"${output}")" 2
   in_world commit_row
@@ -153,7 +153,7 @@ finish_recovery() {
   for query in "'has_slot'" pg_copy_logical_replication_slot 'ALTER SYSTEM SET' setval 'ALTER SYSTEM RESET'; do
     fault "docker exec *${query}*" fail '2 psql: error: No route to host' 3
   done
-  recovered host-1 'Log in to host-2' "${fenced[@]}" --no-partition
+  recovered host-1 'Log in to host-3' "${fenced[@]}" --no-partition
   assert_line --partial 'app-n1-host1 is now the primary of app:n1'
   assert_primary host-1 '0 1'
 }
@@ -161,7 +161,7 @@ finish_recovery() {
 @test "a subscription is not moved while the query of its exact position fails" {
   with_replica "${three}" host-2 host-1
   lose_quorum
-  recovered host-1 'Log in to host-2' "${fenced[@]}" --no-partition
+  recovered host-1 'Log in to host-3' "${fenced[@]}" --no-partition
   set_state host/host-1/no-slots yes
   set_state host/host-3/has-applied yes # without such a commit, there is no position to ask for
   fault 'docker exec *SELECT spock.get_lsn_from_commit_ts((?plan_recovery_*' fail '2 server closed the connection'
@@ -178,9 +178,10 @@ finish_recovery() {
   rm -- "${GENERATED}"/without-promote/databases/promote.sh
   with_replica without-promote host-2 host-1
   lose_quorum
-  recover host-1 --yes "${fenced[@]}" --no-partition
-  assert_ended 69
-  assert_output --partial 'databases/promote.sh is missing'
+  applied without-promote/host-1/1-prepare.sh "${fenced[@]}" --no-partition
+  applied without-promote/host-1/2-restore.sh
+  applied without-promote/host-1/3-rewrite.sh
+  fails 69 'databases/promote.sh is missing' without-promote/host-1/4-start.sh
   assert_held
 }
 
@@ -188,7 +189,7 @@ finish_recovery() {
   with_replica "${three}" host-2 host-1
   in_world commit_row unsent
   lose_quorum
-  recovered host-1 'Log in to host-2' "${fenced[@]}" --no-partition
+  recovered host-1 'Log in to host-3' "${fenced[@]}" --no-partition
   assert_output --partial 'At risk: any commit that only app-n1-host2 on host-2 has'
   switch_on host-2
   pass_time 60
@@ -206,7 +207,7 @@ finish_recovery() {
   in_world commit_row unsent
   set_state replicated-commits yes
   lose_quorum
-  recovered host-1 'Log in to host-2' "${fenced[@]}" --no-partition
+  recovered host-1 'Log in to host-3' "${fenced[@]}" --no-partition
   recovered host-2 'Log in to host-3'
   assert_line --partial 'app-n1-host2 is rewound instead of copied afresh'
   refute_output --partial set-aside
@@ -219,7 +220,7 @@ finish_recovery() {
   set_state replicated-commits yes
   set_state originals-lost yes
   lose_quorum
-  recovered host-1 'Log in to host-2' "${fenced[@]}" --no-partition
+  recovered host-1 'Log in to host-3' "${fenced[@]}" --no-partition
   recovered host-2 'Log in to host-3'
   assert_output --partial 'had applied recent commits of other nodes'
   refute_output --partial 'had commits'
@@ -232,7 +233,7 @@ finish_recovery() {
   with_replica "${three}" host-2 host-1
   in_world commit_row unsent
   lose_quorum
-  recovered host-1 'Log in to host-2' "${fenced[@]}" --no-partition
+  recovered host-1 'Log in to host-3' "${fenced[@]}" --no-partition
   directory=$(data_path host-2 instances/db-1)
   mv -- "${directory}/pgdata" "${WORLD}/tmp/unmounted"
   recovered host-2 'Log in to host-3'
@@ -277,7 +278,7 @@ finish_recovery() {
 @test "after --promote, the recovery goes on where a server is down" {
   with_replica "${three}" host-1 host-2
   restore_stale_backup
-  recovered host-1 'Log in to host-2' --promote app
+  recovered host-1 'Log in to host-3' --promote app
   assert_primary host-1 '0 1'
 }
 
@@ -337,7 +338,7 @@ finish_recovery() {
 promote_replica() {
   with_replica "$1" host-2 host-1
   lose_quorum
-  recovered host-1 'Log in to host-2' "${fenced[@]}" --no-partition
+  recovered host-1 'Log in to host-3' "${fenced[@]}" --no-partition
   in_world commit_row
 }
 
@@ -422,7 +423,7 @@ promote_replica() {
 @test "a rollback leaves the instances alone if the primary has not changed" {
   with_replica "${three}" host-1 host-2
   lose_quorum
-  recovered host-1 'Log in to host-2' "${fenced[@]}" --no-partition
+  recovered host-1 'Log in to host-3' "${fenced[@]}" --no-partition
   applied "${undo}" --drop-writes-since-restore
   assert_not_ran 'service scale .*postgres'
 }
