@@ -132,7 +132,7 @@ describe.each(['before-the-incident', 'systemd'])('the bundle %s', async (exampl
 
   test('accepts every option that the manual shows with a script', () => {
     const shown = [readme, ...pages].flatMap(({ text }) => [
-      ...text.matchAll(/\b(recover|triage|set-up|watch)\.sh((?: [^ `#|\n]+)+)/gu),
+      ...text.matchAll(/\b(recover|remote|triage|set-up|watch)\.sh((?: [^ `#|\n]+)+)/gu),
     ]);
     expect(shown.length).toBeGreaterThan(5);
     const unknown = shown.flatMap(([line, script, rest = '']) => {

@@ -40,7 +40,7 @@ export function formatDeliveryCommands(packed: Packed, user: string | null): rea
 
   if (packed.recoveryHost === null) {
     const setUp = archives.some(({ hasSetUp }) => hasSetUp)
-      ? ' On a server, this also sets up backups and monitoring.'
+      ? ' This also sets each host up, a server with backups and monitoring.'
       : '';
     return formatSection(
       `Or copy, verify and unpack each one over SSH, one command at a time.${setUp}`,

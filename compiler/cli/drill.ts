@@ -13,9 +13,9 @@ export function drillCommand(): Command {
     .addOption(
       new Option(
         '--situation <name>',
-        'what to practise: lost servers that return or are destroyed, restoring a backup, or a network partition',
+        'what to practise: lost hosts that return, are destroyed, or some of each, restoring a backup, or a network partition',
       )
-        .choices(['return', 'destroyed', 'backup', 'partition'])
+        .choices(['return', 'destroyed', 'mixed', 'backup', 'partition'])
         .default('return'),
     )
     .option('--lost <ids>', 'comma-separated hosts or zones to lose', parseIdList)
@@ -24,7 +24,8 @@ export function drillCommand(): Command {
       "save the hosts' logs in this directory, for plan record",
       parseOutputPath,
     )
-    .option('--play', 'let a scripted operator run the recovery, and print the transcript');
+    .option('--play', 'let a scripted operator run the recovery, and print the transcript')
+    .option('--remote', 'with --play: recover with remote.sh, instead of logging in to each host');
   return setHelp(command.action(runDrillCommand), {
     examples: {
       'plan drill inventory.json': 'get a shell on a simulated survivor',
@@ -48,6 +49,7 @@ async function runDrillCommand(
 ): Promise<void> {
   if (!options.play && !process.stdin.isTTY)
     exitWithUsage(command, 'a drill needs a terminal, or --play');
+  if (options.remote && !options.play) exitWithUsage(command, '--remote goes only with --play');
   const { runDrill } = await import('../drill/drill.ts');
   await printReport(await runDrill(path, options, print), {});
 }

@@ -19,6 +19,7 @@ import { readPlan } from '../plan/read.ts';
 import { listRecoveryHosts } from '../plan/steps.ts';
 import { describeFindings, openBundle } from '../review/open.ts';
 import { resolveLostHosts } from './loss.ts';
+import type { Situation } from './stage.ts';
 
 export interface DrillBundle {
   readonly files: readonly Entry[];
@@ -38,6 +39,7 @@ export interface DrillBundle {
 export async function loadBundle(
   path: string,
   names: readonly string[],
+  situation: Situation,
 ): Promise<Result<DrillBundle>> {
   const loaded = isDirectory(`${path}/`) ? readBundle(path) : await compileBundle(path);
   if (!loaded.ok) return loaded;
@@ -49,7 +51,7 @@ export async function loadBundle(
   const loss =
     names.length === 0
       ? ({ ok: true, lost: [] as string[] } as const)
-      : resolveLostHosts(plan, names, path);
+      : resolveLostHosts(plan, names, path, situation);
   if (!loss.ok) return loss;
   const recoveryHost = listRecoveryHosts(plan).find((id) => !loss.lost.includes(id)) as string;
   return {

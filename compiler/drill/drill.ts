@@ -1,6 +1,6 @@
 // Runs a drill: loads the bundle, simulates the incident, and judges the recovery.
 
-import { createDiagnostic } from '../diagnostics/diagnostic.ts';
+import { createDiagnostic, type Diagnostic } from '../diagnostics/diagnostic.ts';
 import { type Report, reportCannotRun } from '../diagnostics/result.ts';
 import { getErrorMessage } from '../io/read.ts';
 import { type DrillBundle, loadBundle } from './bundle.ts';
@@ -24,6 +24,8 @@ import { readWorld } from './world.ts';
 export interface DrillOptions {
   readonly situation: Situation;
   readonly play?: true;
+  /** With `play`: recover with remote.sh, instead of logging in to each host. */
+  readonly remote?: true;
   /** The hosts and zones to lose, from `--lost`. */
   readonly lost?: readonly string[];
   /** The directory for the hosts' logs. */
@@ -56,13 +58,15 @@ export async function runDrill(
     ]);
   }
   try {
-    const bundle = await loadBundle(path, options.lost ?? []);
+    const bundle = await loadBundle(path, options.lost ?? [], options.situation);
     if (!bundle.ok) return reportCannotRun(bundle.diagnostics);
     const incident = chooseIncident(bundle, options.situation);
     const refusal = options.situation === 'partition' ? findPartitionBlocker(incident, path) : null;
     if (refusal !== null) return reportCannotRun([refusal]);
     const blocker = options.logs === undefined ? null : createLogDirectory(options.logs);
     if (blocker !== null) return reportCannotRun([blocker]);
+    const obstacle = startDrill(bundle, incident, options, print);
+    if (obstacle !== null) return reportCannotRun([obstacle]);
     const verdict = await conductDrill(bundle, incident, options, print);
     const isInDoubt = !bundle.isCurrent && !hasPassed(verdict);
     print(`\n${formatVerdict(verdict)}\n\n${isInDoubt ? otherRelease : closing}\n`);
@@ -77,23 +81,42 @@ export async function runDrill(
   }
 }
 
-/** Sets up the incident, lets the user or the scripted operator recover the cluster, and returns the verdict. */
-async function conductDrill(
+/** Builds the simulated cluster, and causes the incident. Returns the obstacle if that fails, or else null. */
+function startDrill(
   bundle: DrillBundle,
   incident: Incident,
-  { play, logs }: DrillOptions,
+  { logs }: DrillOptions,
   print: (text: string) => void,
-): Promise<Verdict> {
-  const blockers: string[] = [];
+): Diagnostic | null {
   const hint =
     logs === undefined
       ? 'To keep the logs for plan record, start the drill with --logs DIRECTORY.\n'
       : '';
   print(`${opening}\n${hint}Building the cluster...\n\n`);
-  setUpDrill(bundle, incident);
+  try {
+    setUpDrill(bundle, incident);
+    return null;
+  } catch (error) {
+    return createDiagnostic('DRL001', 'plan', {
+      what: `the simulated cluster could not be built: ${getErrorMessage(error)}`,
+      why: 'That says nothing about a real recovery.',
+      remedy:
+        'Correct that cause, or practise on a staging cluster: see practice.md in the manual.',
+    });
+  }
+}
+
+/** Lets the user or the scripted operator recover the cluster, and returns the verdict. */
+async function conductDrill(
+  bundle: DrillBundle,
+  incident: Incident,
+  { play, remote }: DrillOptions,
+  print: (text: string) => void,
+): Promise<Verdict> {
+  const blockers: string[] = [];
   print(`${describeIncident(incident).join('\n')}\n`);
   if (play) {
-    await playDrill(bundle, incident, print).catch((error: unknown) =>
+    await playDrill(bundle, incident, remote === true, print).catch((error: unknown) =>
       blockers.push(`the scripted operator has stopped: ${getErrorMessage(error).split('\n')[0]}`),
     );
   } else {

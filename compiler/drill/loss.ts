@@ -7,6 +7,7 @@ import { markHostsLost } from '../inventory/rules/draft.ts';
 import type { Plan } from '../plan/ir.ts';
 import { parseStoredInventory, reconstructInventory } from '../plan/source.ts';
 import { type Incident, wasPartitioned } from './incident.ts';
+import type { Situation } from './stage.ts';
 
 /**
  * Converts the host and zone names in `--lost` to host ids. The drill deliberately does not recompile the bundle with
@@ -16,6 +17,7 @@ export function resolveLostHosts(
   plan: Plan,
   names: readonly string[],
   path: string,
+  situation: Situation,
 ): Result<{ readonly lost: readonly string[] }> {
   const refuse = (what: string, why: string, remedy: string) =>
     fail(createDiagnostic('DRL003', path, { what, why, remedy }));
@@ -33,13 +35,13 @@ export function resolveLostHosts(
   const hosts = markHostsLost(plan.cluster.hosts, names);
   const lost = hosts.filter(({ state }) => state === 'lost').map(({ id }) => id);
   const { verdict, words, alive, threshold } = assessQuorum({ hosts });
-  if (verdict !== 'lost') {
+  if (verdict !== 'lost' && situation !== 'destroyed') {
     const more = alive.slice(threshold - 1);
     return refuse(
       `this loss needs no recovery. ${words}`,
       'The API keeps working, and the lost hosts rejoin when they start. See one-server-down.md in the manual.',
       threshold > 1
-        ? `To lose quorum, lose more: --lost ${[...names, ...more].join(',')}`
+        ? `To practise replacing them, add --situation destroyed. To lose quorum, lose more: --lost ${[...names, ...more].join(',')}`
         : 'To practise restoring the only server, use --situation backup without --lost.',
     );
   }

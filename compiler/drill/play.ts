@@ -14,6 +14,7 @@ import {
   type Step,
 } from './operator/operator.ts';
 import { followPromotionAdvice } from './operator/promotion-advice.ts';
+import { isFinished } from './operator/rules.ts';
 import { backupFile, getBundleDirectory } from './stage.ts';
 import { changeWorld, type Result, readHost, runOnTerminal } from './world.ts';
 
@@ -21,6 +22,7 @@ import { changeWorld, type Result, readHost, runOnTerminal } from './world.ts';
 export async function playDrill(
   { plan, isCurrent }: DrillBundle,
   incident: Incident,
+  isRemote: boolean,
   print: (text: string) => void,
 ): Promise<void> {
   const notes: Notes = { incident, backup: backupFile, recoveryHost: incident.firstHost };
@@ -50,6 +52,11 @@ export async function playDrill(
     return detour.length > 0 ? detour : undefined;
   };
 
+  if (isRemote) {
+    const ending = await typeOnHost(incident.firstHost, 'bash remote.sh --power power');
+    if (!isFinished(ending)) throw new Error(`remote.sh has ended with status ${ending.status}`);
+    return;
+  }
   const { output } = await typeOnHost(incident.firstHost, 'bash triage.sh');
   const [unknown] = /^UNKNOWN .*/mu.exec(output) ?? [];
   if (unknown !== undefined && isCurrent) throw new Error(`triage.sh is inconclusive: ${unknown}`);

@@ -12,7 +12,8 @@ import {
   readHost,
 } from './world.ts';
 
-const help = `Start with bash triage.sh, then run bash recover.sh and follow its advice.
+const help = `To recover from here alone, run: bash remote.sh --power power
+To log in to each host instead, start with bash triage.sh, then run bash recover.sh and follow its advice.
 Of Docker, systemd and Postgres, only what the scripts use is simulated. Type each of these on a line of its own:
   ssh HOST               go to another host. All of them share the directory /drill/files
   drill power-on HOST    and likewise power-off

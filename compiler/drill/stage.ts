@@ -1,4 +1,4 @@
-// Builds the simulated cluster of a drill, and causes its loss of quorum.
+// Builds the simulated cluster of a drill, and causes its incident.
 
 import { readFileSync } from 'node:fs';
 import type { Host } from '../cluster/hosts.ts';
@@ -25,7 +25,7 @@ import {
   runOutsideSimulatedHosts,
 } from './world.ts';
 
-export type Situation = 'return' | 'destroyed' | 'backup' | 'partition';
+export type Situation = 'return' | 'destroyed' | 'mixed' | 'backup' | 'partition';
 
 /** Returns the bundle's directory on the simulated hosts. As on real hosts, it is under /opt/plan. */
 export const getBundleDirectory = ({ cluster }: Plan): string => `/opt/plan/${cluster.name}-drill`;
@@ -50,6 +50,8 @@ export function chooseIncident(
     -(situation === 'partition' ? Math.floor(half) + 1 : Math.ceil(half)),
   );
   const victims = lost.length > 0 ? lost : majority.map(({ id }) => id);
+  // In the `mixed` situation, every other one of these hosts is destroyed.
+  const candidates = quorum.verdict === 'lost' ? quorum.lost : victims;
   const getHostOutcome = (host: Host): HostOutcome => {
     const state =
       quorum.verdict === 'lost'
@@ -63,7 +65,10 @@ export function chooseIncident(
       state === 'returning' ||
       (situation === 'backup' && state === 'alive' && others.includes(host));
     if (!isLost) return state;
-    const keepsDisk = situation === 'return' || situation === 'partition';
+    const keepsDisk =
+      situation === 'mixed'
+        ? candidates.indexOf(host.id) % 2 === 0
+        : situation === 'return' || situation === 'partition';
     return keepsDisk || host.id === recovery.host ? 'returning' : 'replaced';
   };
   const hosts = cluster.hosts.map((host) => ({
@@ -72,12 +77,17 @@ export function chooseIncident(
     outcome: getHostOutcome(host),
   }));
   const isRebuilt = hosts.some(({ id, outcome }) => id === recovery.host && outcome === 'replaced');
+  const survivors = hosts.filter(({ mode, outcome }) => mode === 'server' && outcome === 'alive');
+  const getCondition = (): Incident['condition'] => {
+    if (lost.length > 0 && situation === 'destroyed' && survivors.length >= quorum.threshold)
+      return 'quorum kept';
+    return !isRebuilt && (situation === 'backup' || others.length === 0) ? 'damaged' : 'running';
+  };
   return {
     orchestrator: cluster.orchestrator,
     hosts,
     firstHost: recovery.host,
-    condition:
-      !isRebuilt && (situation === 'backup' || others.length === 0) ? 'damaged' : 'running',
+    condition: getCondition(),
     hasRepository: false,
     replica: isRebuilt ? null : placeReplica(hosts, recovery.host, situation),
     rejoin: recovery.rejoin,
@@ -191,7 +201,7 @@ export function describeIncident({
   return [
     wasPartitioned({ replica })
       ? `Quorum is lost. A network partition cut off ${survivors.join(', ')}, and the other hosts ran on for some minutes. Now:`
-      : 'Quorum is lost. All of this happened at the same moment:',
+      : `Quorum is ${condition === 'quorum kept' ? 'intact' : 'lost'}. All of this happened at the same moment:`,
     ...hosts.map(
       ({ id, outcome }) => `  ${id} ${id === firstHost ? describeFirst(outcome) : words[outcome]}`,
     ),

@@ -132,7 +132,7 @@ export async function runOnTerminal(host: string, command: string, reply: Reply)
   const code = `${beginCommand}; SHELL=/bin/bash exec ${terminal}`;
   const run = shell({
     stdio: ['pipe', 'pipe', 'ignore'],
-    timeout: '10m',
+    timeout: '30m',
     timeoutSignal: 'SIGKILL',
   });
   const child = run`${buildSimulationCommand(code, host, command)}`;

@@ -4,6 +4,7 @@ import type { Plan } from '../plan/ir.ts';
 import { render } from './render.ts';
 import { resolveDependencies } from './scripts/link.ts';
 import { emitRecoverScript } from './scripts/recover.ts';
+import { emitRemoteScript } from './scripts/remote.ts';
 import { createScriptEmitter, type EmittedFile } from './scripts/script.ts';
 import { emitSetUpScripts } from './scripts/set-up.ts';
 import type { Templates } from './templates.ts';
@@ -14,6 +15,7 @@ export function* emitExecutables(plan: Plan, templates: Templates): Generator<Em
   const { emit } = createScriptEmitter(plan, templates);
   for (const script of plan.scripts) yield emit(script);
   yield emitRecoverScript(plan, templates);
+  yield emitRemoteScript(plan, templates);
   yield* emitSetUpScripts(plan, templates);
   yield* emitTriageAndMonitoring(plan, templates);
   yield emitReviewScript(plan, templates);

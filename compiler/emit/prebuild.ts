@@ -11,6 +11,7 @@ const bash = [
   script,
   preamble,
   recover,
+  templates.remote,
   setUp,
   templates.saveImages,
   templates.serveImages,

@@ -16,6 +16,11 @@ export function loadTemplates() {
   // A script that is cut short would do nothing, and exit with 0. The check for that has to precede the header, because
   // the cut may be in the header.
   const readScript = (name: string) => read(name).replace(/^#!.*\n/u, () => read('opening.sh'));
+  // The parts are inlined, because link.ts searches a single text for the library functions that a script calls.
+  const readScriptWithParts = (name: string) =>
+    readScript(`${name}.sh.hbs`).replace(/^\{\{> ([\w-]+)\}\}\n/gmu, (_, part: string) =>
+      read(`${name}/${part}.sh.hbs`),
+    );
   const readRuntime = (name: string) =>
     `${read(`runtime/${name}.sh`)}\n${read('runtime/common.sh')}`.trimEnd();
   const modules = loadLibraryModules();
@@ -34,13 +39,8 @@ export function loadTemplates() {
       swarm: modules.map(({ bash }) => bash.swarm).join('\n'),
       systemd: modules.map(({ bash }) => bash.systemd).join('\n'),
     },
-    /**
-     * The template of recover.sh, with the files of templates/recover/ inlined. They are inlined because link.ts
-     * searches a single text for the library functions that a script calls.
-     */
-    recover: readScript('recover.sh.hbs').replace(/^\{\{> ([\w-]+)\}\}\n/gmu, (_, part: string) =>
-      read(`recover/${part}.sh.hbs`),
-    ),
+    recover: readScriptWithParts('recover'),
+    remote: readScriptWithParts('remote'),
     setUp: readScript('set-up.sh.hbs'),
     saveImages: readScript('save-images.sh.hbs'),
     serveImages: readScript('serve-images.sh.hbs'),

@@ -156,7 +156,7 @@ async function writeArchives(packing: Packing): Promise<Report<Packed>> {
         host: host?.id ?? null,
         address: Array.isArray(host?.addresses) ? String(host.addresses[0]) : null,
         hostState: hostState.safeParse(host?.state).data ?? null,
-        hasSetUp: canSetUp && host?.mode === 'server',
+        hasSetUp: canSetUp && host !== null,
         files: files.length,
         state: existing === null ? 'written' : 'unchanged',
         ...(existing ?? written),

@@ -87,7 +87,13 @@ const facts = z.strictObject({
     })
     .nullable()
     .describe('What an earlier attempt at phase 1 has left.'),
-  databases: z.strictObject({ writtenAt: seconds.nullable(), nodes: z.array(node) }).nullable(),
+  databases: z
+    .strictObject({
+      writtenAt: seconds.nullable(),
+      incident: text.optional().describe('How far the last recovery had come, and its decisions.'),
+      nodes: z.array(node),
+    })
+    .nullable(),
   orchestrator: z
     .union([
       z.strictObject({

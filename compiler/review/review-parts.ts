@@ -44,12 +44,12 @@ function isRecoverScript(path: string): boolean {
 
 /**
  * Returns the section of the audit that lists a script. Scripts that are not in plan.json, such as triage.sh, go under
- * "Backups and monitoring". The exception is recover.sh, which goes under "Restoring quorum".
+ * "Backups and monitoring". The exceptions are recover.sh and remote.sh, which go under "Restoring quorum".
  */
 export function getAuditPartOf(path: string): PartName {
   const role = findScriptRole(path);
   if (role !== undefined) return partOfRole[role];
-  return isRecoverScript(path) ? 'quorum' : 'backups';
+  return isRecoverScript(path) || path === 'remote.sh' ? 'quorum' : 'backups';
 }
 
 /**

@@ -92,7 +92,7 @@ function readPlanUnlessOldBundle({ isEarlier, scan }: OpenBundle): Plan | null {
 }
 
 const utilities = [
-  ...['recover.sh', 'set-up.sh', 'save-images.sh', 'serve-images.sh'],
+  ...['recover.sh', 'remote.sh', 'set-up.sh', 'save-images.sh', 'serve-images.sh'],
   ...['triage.sh', 'before/watch.sh', 'review.sh'],
 ];
 

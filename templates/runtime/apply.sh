@@ -39,8 +39,8 @@ step() {
     for line in "${plan[@]}"; do print_dry_run_detail "    ${line}"; done
     if ((${#plan[@]} == 0)); then show_planned_changes "$*"; fi
   else
-    print_line "${title}"
-    for line in "${plan[@]}"; do info "  ${line}"; done
+    if is_screen_quiet; then notify_heartbeat "step ${title}"; else print_line "${title}"; fi
+    for line in "${plan[@]}"; do narrate "  ${line}"; done
     CURRENT_STEP="${title}"
     "$@"
   fi
@@ -62,16 +62,19 @@ print_title() {
   local title="${SCRIPT}${TARGET:+ --target ${TARGET}}"
   print_review_section_title
   if ! is_dry_run; then
-    info "${title}"
+    if is_screen_quiet; then print_line "${PART}: ${title}"; fi
+    narrate "${title}"
   elif ! is_step_of_another_script; then
-    info "${title}: dry run"
+    narrate "${title}: dry run"
   fi
 }
+
+is_screen_quiet() { can_prompt_operator && [[ -z "${OPTIONS[--verbose]:-}" ]]; }
 
 # Under recover.sh, prints the heading of this script's part of AUDIT.md, unless the previous script was in that part.
 print_review_section_title() {
   local last
-  if ! is_run_by_recover_sh; then return 0; fi
+  if ! is_run_by_recover_sh || is_screen_quiet; then return 0; fi
   last=$(grep -s '^{"kind":"part"' /dev/fd/8 | tail -n 1) || last=''
   if [[ "${last}" == *":\"${PART}\"}" ]]; then return 0; fi
   print_line "Part: ${PART}"

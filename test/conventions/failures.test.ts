@@ -25,8 +25,8 @@ function parseScripts(isSelected: (path: string) => boolean) {
   return [...new Map(texts).values()].map(parseFunctions);
 }
 
-/** The scripts of a recovery, and those for backups. The others only report, or set up a host. */
-const scripts = parseScripts((path) => !/watch|triage|review|set-up|images/u.test(path));
+/** The scripts of a recovery, and those for backups. The others only report, set up a host, or start these. */
+const scripts = parseScripts((path) => !/watch|triage|review|set-up|images|remote/u.test(path));
 
 const functions = [...new Map(scripts.flat().map((one) => [one.text, one])).values()];
 

@@ -57,6 +57,7 @@ test('only query_each_in_parallel and start_job run things side by side, apart f
       "create_backup",
       "encrypt_backup",
       "extract_snapshot",
+      "open_session",
       "repeat_backup",
       "run_child_script",
       "run_isolated",

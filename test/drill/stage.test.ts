@@ -20,7 +20,7 @@ async function stage(hostCount: number, settings: object = {}) {
   }));
   const file = join(folder, 'inventory.json');
   writeFileSync(file, JSON.stringify({ cluster: 'acme', hosts, ...settings }));
-  const bundle = await loadBundle(file, []);
+  const bundle = await loadBundle(file, [], 'return');
   const sandbox = await openSandbox();
   assert(bundle.ok && sandbox.ok);
   onTestFinished(sandbox.close);

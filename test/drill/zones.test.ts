@@ -71,6 +71,26 @@ test.for([
   ['systemd', 'destroyed'],
 ] as const)('a zone with a client host on %s: %s', { tags: ['exhaustive'] }, expectZoneRecovery);
 
+test('a zone is replaced from one seat while quorum holds', async () => {
+  const options = ['--lost', 'london', '--situation', 'destroyed', '--play', '--remote'];
+  const { exitCode, stdout, stderr } = await drill(inventory, ...options);
+  expect(exitCode, stdout + stderr).toBe(0);
+  expect(stdout).toContain('Quorum is intact. All of this');
+  expect(stdout.match(/\? Type \S+/gu)).toEqual(['? Type host-3:']);
+});
+
+test('one host returns, and another is replaced', { tags: ['exhaustive'] }, async () => {
+  const { exitCode, stdout, stderr } = await drill(
+    inventory,
+    '--situation',
+    'mixed',
+    '--play',
+    '--remote',
+  );
+  expect(exitCode, stdout + stderr).toBe(0);
+  expect(stdout).toMatch(/brought host-2 back.*joined the new host-3/su);
+});
+
 test.each([
   [['--lost', 'london'], 'DRL003'],
   [['--logs', folder], 'DRL004'],

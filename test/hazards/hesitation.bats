@@ -253,6 +253,7 @@ world_with_replica() {
   build_world "${three}"
   fault 'etcdutl snapshot restore *' run 'kill -TERM -1' 1
   recover host-1 --yes "${fenced[@]}"
+  assert_line --partial 'Postgres on host-1 may stay down until phase 4 has finished'
   assert_line --index -1 --partial 'Interrupted. To continue, run the same command again.'
 }
 

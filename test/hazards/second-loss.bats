@@ -24,6 +24,16 @@ load ../scripts/case
   assert_equal "$(get_revision "$(run_dir host-1 2)/snapshot.db")" 1000004321
 }
 
+@test "a decision about a lost host outlasts a second loss of quorum" {
+  build_world "${three}"
+  recovered host-1 'Log in to host-2' "${fenced[@]}" --retire host-3
+  recovered host-2 'Log in to host-1'
+  lose_hosts host-2
+  type_on host-1 "${bundle}/recover.sh" return '' host-2 host-3 no
+  assert_output --regexp 'host-2 .*\[return\].*host-3 .*\[retire\]'
+  assert_line --regexp 'host-3 +must stay off\. '
+}
+
 @test "a loss after an interrupted phase 4 keeps the writes made since" {
   world_before "${start}"
   killed_at 'etcdctl *put plan-recovery *' "${start}"

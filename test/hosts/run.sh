@@ -23,7 +23,8 @@ run_suites() {
 }
 
 bash test/prerequisites.sh
-type age bindfs rclone rsync sudo >/dev/null 2>&1 || bash test/tools/install-packages.sh age bindfs rclone rsync sudo
+type age bindfs rclone rsync /usr/sbin/sshd sudo >/dev/null 2>&1 \
+  || bash test/tools/install-packages.sh age bindfs openssh-server rclone rsync sudo
 bash test/packages.sh .cache/uutils trixie rust-coreutils libc6 libgcc-s1 libselinux1 libpcre2-8-0 libonig5
 test/tools/node test/goldens.ts --bundles "${GENERATED}"
 run_suites | tee .cache/hosts.tap

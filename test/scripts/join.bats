@@ -101,6 +101,12 @@ load case
   assert_line --partial 'Retrying docker service update for up to 600 s'
 }
 
+@test "a server that has joined with a worker's token is told how to become a manager" {
+  world_before "${join}"
+  fails 75 'has joined the Swarm as a worker' "${join}" --swarm-token-file /root/worker-token
+  assert_fix 'docker node promote'
+}
+
 @test "a missing image is named before the new machine needs it" {
   world_after "${start}"
   recovered host-1 'Log in to host-2' --replace host-2,host-3

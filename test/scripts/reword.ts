@@ -15,6 +15,7 @@ const proseOf: Readonly<Record<string, readonly number[]>> = {
   finish: [3],
   info: [1],
   inform_once: [1],
+  narrate: [1],
   print_dry_run_detail: [1],
   remind: [1],
   report_data_loss: [1, 2],

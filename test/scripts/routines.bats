@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# The commands of unattended.md, secrets.md and maintenance.md, as they are written. A test adds only what the text leaves
+# The commands of remote.md, unattended.md, secrets.md and maintenance.md, as they are written. A test adds only what the text leaves
 # to the operator. test/backups/certificates.bats and test/compiler/cli/routines.test.ts run the other commands.
 load case
 load ../tools/manual
@@ -29,51 +29,35 @@ follow() {
   assert_sound
 }
 
-# Sets status and output like `run`, which cannot be used here because it disables the script's set -e.
-run_unattended_script() {
-  local script log="${BATS_TEST_TMPDIR}/output"
-  script=$(get_commands unattended 'Restore quorum from a script')
-  evaluate_on_control_machine "${script}" >"${log}" 2>&1 &
-  status=0
-  wait "$!" || status=$?
-  output=$(<"${log}")
+# run_unattended follows the manual's command on host-1, with the fake world's program for the power.
+run_unattended() {
+  local commands
+  commands=$(get_commands remote 'Unattended')
+  run_in_bundle host-1 "${commands/\/usr\/local\/bin\/power/power}"
 }
 
-# Evaluates a script with SSH, power switches and a clock that lead into the fake world.
-# shellcheck disable=SC2329 # the script calls these functions
-evaluate_on_control_machine() (
-  untraced
-  ssh() {
-    local status=0
-    on_machine "$2" -c "sudo() { \"\$@\"; }; $3" || status=$?
-    settle
-    return "${status}"
-  }
-  power() { "switch_$1" "$2"; }
-  sleep() { echo 'The script waits' && clear_faults && pass_time "$1"; }
-  eval "$1"
-)
-
-@test "a script restores quorum without a person, despite a temporary failure" {
+@test "remote.sh recovers without a person, despite a temporary failure, and copies the bundle to a host that lacks it" {
   WORLD_INTACT=yes build_world before-the-incident
-  install_bundle "${bundle}" host-{1,2,3}
-  in_world add_replica host-2 host-1
+  install_bundle "${bundle}" host-{1,2}
+  mkdir "${WORLD}/disk/host-3/opt"
   lose_hosts host-2 host-3
-  fault 'docker info*' hang
-  run_unattended_script
+  fault 'ssh *192.168.104.2*run_session*' fail '255 Connection reset by peer' 1
+  run_unattended
   assert_ended 0
-  assert_output --regexp 'The script waits.*The recovery is finished.*true$'
+  assert_output --regexp 'connection to host-2 was lost.*Trying again.*Copying the bundle to host-3.*The recovery is finished.$'
   assert_voters host-1 host-2 host-3
   assert_sound
 }
 
-@test "that script stops at a refusal, and powers nothing on" {
+@test "remote.sh runs no script that differs from its own copy, and powers nothing on" {
   build_world before-the-incident
-  install_bundle "${bundle}" host-1
-  echo '# edited' >>"${WORLD}"/disk/host-1/opt/plan/acme-0123456789ab/host-1/2-restore.sh
-  run_unattended_script
-  assert_ended 78
-  assert_equal "$(get_state host/host-2/power) $(changes)" 'off '
+  install_bundle "${bundle}" host-{1,2}
+  switch_on host-2
+  echo '# edited' >>"${WORLD}"/disk/host-2/opt/plan/acme-0123456789ab/triage.sh
+  clear_journal
+  run_unattended
+  assert_refuses 78 'on host-2 have been changed or are missing'
+  assert_equal "$(get_state host/host-3/power) $(changes)" 'off '
 }
 
 @test "a restore plan is saved, and applied once it is approved" {

@@ -306,6 +306,6 @@ get_recorded_decisions() { cat -- "${WORLD}/state/keys/$(get_state current)/plan
   assert_output --partial 'is now the primary of app:n1'
   recovered host-3 'Log in to host-1'
   answer no
-  refute_output --regexp 'has no primary|promoting a replica|Bring these database instances back'
+  refute_output --regexp 'has no primary|promoting a replica|Promote the most advanced'
   assert_output --partial 'Verify the cluster? Type yes'
 }

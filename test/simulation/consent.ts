@@ -68,8 +68,7 @@ export function watchConsent(host: string) {
       for (const { command } of changes.slice(checkedCalls)) checkCall(command, output);
       const current = listPlacements();
       for (const gone of placements.filter((one) => !current.includes(one))) checkDrop(gone);
-      // A dry run says whom it would promote in the same words.
-      if (/^Promoting /mu.test(output.split(': dry run')[0] ?? '')) {
+      if (/^Promoting /mu.test(output)) {
         insist(/Cannot be undone: .*promoting/u.test(confirmed.screen), 'a replica was promoted');
       }
       [placements, checkedCalls] = [current, changes.length];

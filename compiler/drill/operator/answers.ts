@@ -3,8 +3,9 @@
 import { wasPartitioned } from '../incident.ts';
 import { changeWorld, readWorld } from '../world.ts';
 import { hasDamagedData, hasLostDisk, type Notes } from './advice.ts';
+import { parsePrimaryCandidates } from './choices.ts';
 
-/** The prompts of recover.sh. The first pattern that matches the end of the output is used. */
+/** The prompts of recover.sh and remote.sh. The first pattern that matches the end of the output is used. */
 const questions = [
   ['zone', /Zone \S+ \((.*)\) \[re.*\]: $/u],
   ['decision', /(\S+) \(\S+\) \[re\w+\]: $/u],
@@ -14,6 +15,7 @@ const questions = [
   ['recoveryHost', /(The recovery host|On which server) .*: $/u],
   ['token', /join-token (\w+)\):\n$/u],
   ['repair', /Apply this plan now\? Type yes: $/u],
+  ['options', /Options for (\S+), Enter to try again, or no to stop: $/u],
   ['confirmation', /\? Type (\S+): $/u],
 ] as const;
 
@@ -45,6 +47,10 @@ export function createAnswers(notes: Notes, host: string): Answers {
     recoveryHost: () => notes.recoveryHost,
     token: (role) => readWorld(`disk/${host}/root/${role}-token`),
     repair: () => 'yes',
+    options: (_, screen) => {
+      const [best] = parsePrimaryCandidates(screen, 'app:n1');
+      return best === undefined ? 'no' : `${best.host} ${best.options}`;
+    },
     confirmation: (expected) => expected,
   };
 }

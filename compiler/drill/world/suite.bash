@@ -17,7 +17,8 @@ create_suite() {
 # programs themselves use the real ones in tools/.
 install_commands() {
   local command paths
-  local -a simulated=(chattr curl docker dpkg-query etcd etcdctl etcdutl hostname ip pg_waldump psql rclone rsync ss systemctl)
+  local -a simulated=(chattr curl docker dpkg-query etcd etcdctl etcdutl hostname ip pg_waldump power psql rclone rsync
+    ss ssh systemctl)
   local -a wrapped=(chcon chmod chown cp date find flock getent install ln mkdir mv openssl rm rmdir sha256sum sleep stat
     tee timeout touch)
   local -a real=(awk base64 basename bash cat cmp comm cut df diff dirname du env findmnt grep gzip head

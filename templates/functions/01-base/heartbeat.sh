@@ -22,21 +22,23 @@ stop_heartbeat() {
   wait_for_killed_processes "${HEARTBEAT_PID}"
 }
 
-# Prints "Still working" after every 15 s of silence. Reads events from standard input: `output` resets the timer, and
-# `question PID` pauses the notices during a prompt. If the SSH session drops during a prompt, this kills the prompting
-# process, so that the script releases its lock.
+# Prints "Still working" after every 15 s of silence. Reads events from standard input: `output` resets the timer,
+# `step TITLE` names a step that is not on the screen, and `question PID` pauses the notices during a prompt. If the SSH
+# session drops during a prompt, this kills the prompting process, so that the script releases its lock.
 print_still_working_notices() {
-  local event last='output' silent=0 status
+  local event last='output' step='' silent=0 status
   while kill -0 "$$"; do
     status=0
     read -rt 15 event || status=$?
-    if ((status == 0)); then
+    if ((status == 0)) && [[ "${event}" == 'step '* ]]; then
+      step=": ${event#step }"
+    elif ((status == 0)); then
       last="${event}" silent=0
     elif ((status <= 128)); then
       break # the script has exited
     elif [[ "${last}" == 'output' ]] && kill -0 "$$"; then
       silent=$((silent + 15))
-      print_line "Still working (${silent} s)"
+      print_line "Still working (${silent} s)${step}"
     elif [[ "${last}" == 'question '* ]] && has_session_dropped; then
       kill "${last#question }" || true
     fi

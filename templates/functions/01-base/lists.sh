@@ -16,14 +16,6 @@ is_listed() {
   is_one_of "${wanted}" "${items[@]}"
 }
 
-# Prints its arguments separated by commas. A longer list is cut after four items, and ends with "and N more".
-print_shortened_list() {
-  local shown
-  printf -v shown ', %s' "${@:1:4}"
-  if (($# > 4)); then shown+=" and $(($# - 4)) more"; fi
-  printf '%s\n' "${shown#, }"
-}
-
 # Succeeds if two lists have the same items, in any order.
 has_same_items() {
   local first="$1" second="$2"

@@ -28,6 +28,12 @@ debug() {
   log "${text}"
 }
 
+# Reports a routine step. An operator at a terminal sees it only with --verbose, so that warnings stand out.
+narrate() {
+  local text="$1"
+  if can_prompt_operator; then debug "${text}"; else info "${text}"; fi
+}
+
 # Prints a message only once per run of recover.sh, even if several of its scripts and dry runs report the same text.
 inform_once() {
   local text="$1"

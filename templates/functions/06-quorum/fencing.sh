@@ -28,6 +28,8 @@ require_fencing() {
     request_prompt_for_option --fenced "${unconfirmed[*]}"
   elif is_dry_run; then
     info "You will be asked to confirm that the unreachable servers are off, unless you add --fenced ${servers// /,}"
+  elif is_run_by_recover_sh && ! can_prompt_operator; then
+    die 78 "${unconfirmed[0]} is not confirmed as fenced" "power off or isolate ${unconfirmed[*]}, then add --fenced ${servers// /,}"
   else
     confirm_fencing "${unconfirmed[*]}" "add --fenced ${servers// /,}"
     OPTIONS[--fenced]="${servers// /,}" HAS_WAITED='yes'

@@ -35,7 +35,7 @@ tag_image() {
     # When: the image here has a digest, but no tag
     # Change: docker tag <image> <its tag>
     if run docker_once tag "${image}" "${tag}"; then
-      info "Tagged the image of ${SERVICE} as ${tag}, so that it also starts without a registry"
+      narrate "Tagged the image of ${SERVICE} as ${tag}, so that it also starts without a registry"
     else
       warn "could not tag the image of ${SERVICE}. Run: docker tag ${image} ${tag}"
     fi

@@ -181,10 +181,33 @@ is_new_swarm_node() {
   [[ "${SWARM_MEMBERSHIP}" != 'member' || "${SWARM_NODE:-${recorded}}" != "${recorded}" ]]
 }
 
+# Waits until this machine is a manager of the recovered Swarm. It never becomes one if it got a worker's token.
 wait_to_become_manager() {
-  wait_for "${DEADLINE_SWARM}" "this machine to become a manager in the Swarm of ${RECOVERY_HOST}" \
-    "restart Docker here, and check that ${RECOVERY_HOST} can reach its port 2377" ready probe_recovery_swarm_node
+  local subject="this machine to become a manager in the Swarm of ${RECOVERY_HOST}" node
+  if poll_until "${DEADLINE_SWARM}" "${subject}" ready probe_recovery_swarm_node; then return 0; fi
+  node=$(probe_worker_node) || node=''
+  if [[ -n "${node}" ]]; then
+    die 75 'this machine has joined the Swarm as a worker, but a server has to be a manager' \
+      "on ${RECOVERY_HOST}, run: docker node promote ${node}. Then run this script again"
+  fi
+  die_suggesting_longer_wait "${DEADLINE_SWARM}" "${subject}" \
+    "restart Docker here, and check that ${RECOVERY_HOST} can reach its port 2377"
 }
+
+# Warns if this client host has joined the Swarm with a manager's token. It then counts towards the Swarm's quorum.
+warn_if_client_is_manager() {
+  local role
+  role=$(probe_manager_role) || role=''
+  if [[ "${role}" == 'manager' ]]; then
+    warn "${HOST} has joined the Swarm as a manager. If it should be a worker, demote it on ${RECOVERY_HOST} with docker node demote"
+  fi
+}
+
+# Prints this machine's Swarm node ID if it is a worker, and otherwise nothing.
+probe_worker_node() {
+  docker_once info --format '{{json .}}' \
+    | jq -r '.Swarm | select(.LocalNodeState == "active" and (.ControlAvailable | not)).NodeID'
+} 2>/dev/null
 
 # Succeeds if this host's service is pinned to this Swarm node. Always fails on a worker, because only a manager can
 # read the service.

@@ -18,7 +18,7 @@ def describe_wait: {RecoveryApplyDelay: "it is delayed by recovery_min_apply_del
 
 if .outcome | IN("lifted", "diverged") then empty
 elif .outcome == "promote" then
-  "Promoting \(.winner | describe)",
+  "\(if $ARGS.named.is_dry_run then "Would promote" else "Promoting" end) \(.winner | describe)",
   (select(.is_strictly_synchronous and (.answered | length) == 1)
     | "WARNING: with synchronous_mode_strict, commits on \(.scope) wait until it has a replica again"),
   (.left_out | select(. != []) | "At risk: any commit that only \(names) has"),

@@ -33,7 +33,7 @@ announce_unfinished_promotions() {
     scope="${key##*/}"
     announce_planned_effect "${scope}" resumes-replication 'resumes replication with any other node that is back'
   done
-  if [[ -n "${keys}" ]]; then add_irreversible_effect 'repositioning the Spock subscriptions'; fi
+  if [[ -n "${keys}" ]]; then add_irreversible_effect 'repositioning the Spock subscriptions. Commits of the old primary may then be missing on some nodes, which verification reports'; fi
 }
 
 # Tells the operator, for the confirmation prompt, everything that the promote script may do when it runs on this host.

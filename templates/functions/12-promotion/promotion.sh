@@ -194,7 +194,7 @@ bash recover.sh again or, to promote it regardless, bash recover.sh --promote ${
 # Tells the operator which instance of a held node is promoted, or why the node stays held and what to do next.
 report_promotion_decision() {
   local decision="$1"
-  local absent replaceable line
+  local absent replaceable line is_dry_run='false'
   # Rarely: each of a node's instances has commits of its own
   if is_true '.outcome == "diverged"' <<<"${decision}"; then
     report_diverged_instances "${decision}"
@@ -203,8 +203,9 @@ report_promotion_decision() {
   if can_prompt_operator; then announce_promotion_data_loss "${decision}"; fi
   absent=$(jq -r 'select(.outcome == "absent").missing[].host' <<<"${decision}")
   replaceable=$(query_each_in_parallel "${absent}" print_host_if_removable)
+  if is_dry_run; then is_dry_run='true'; fi
   jq_describe_hold -r --arg host "${HOST}" --arg recovery_host "${RECOVERY_HOST}" --arg replaceable "${replaceable}" \
-    <<<"${decision}" | while IFS= read -r line; do info "${line}"; done
+    --argjson is_dry_run "${is_dry_run}" <<<"${decision}" | while IFS= read -r line; do info "${line}"; done
 }
 
 # Prints a host's name if a message may suggest removing the host. Prints nothing if its old machine is known to be up.

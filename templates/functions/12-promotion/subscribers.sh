@@ -26,7 +26,7 @@ resume_subscribers() {
   local database="$1" records="$2"
   local plan name primaries unanswered pair scope peer own theirs slots progress rejections
   local -a pairs resumed=()
-  info "Looking for the nodes of ${database} that must resume replication from a new primary"
+  narrate "Looking for the nodes of ${database} that must resume replication from a new primary"
   if ! plan=$(list_resumable_subscribers "${database}" "${records}"); then
     warn "could not read database ${database}, so its nodes do not receive the changes of a new primary yet. A later step tries again"
     return 0
@@ -35,7 +35,7 @@ resume_subscribers() {
   if [[ "${unanswered}" != '-' ]]; then
     rejections=$(list_rejections "${database}")
     if [[ -n "${rejections}" ]]; then warn "${rejections//$'\n'/; }"; fi
-    info "Not answering yet: ${unanswered} of database ${database}. A later step resumes their replication with the new primary"
+    narrate "Not answering yet: ${unanswered} of database ${database}. A later step resumes their replication with the new primary"
   fi
   if [[ -z "${primaries}" ]]; then return 0; fi
   advance_subscription_origins "${database}" "${name}" "${primaries}"
@@ -104,7 +104,7 @@ resume_subscriber() {
   # Correct the subscriber's position only while its slot is still renamed. A slot with its normal name needs no
   # correction: an earlier run has already made it, or the subscriber has been added again as a new copy.
   if [[ -n "${slot}" ]] && ! is_listed "${slot}" "${slots}"; then
-    info "Resuming replication from ${scope} to ${peer}"
+    narrate "Resuming replication from ${scope} to ${peer}"
     correct_subscriber_position "$@"
   fi
   sql=$(sql_restore_slot_name peer="${peer}" slot="${slot}")
@@ -160,7 +160,7 @@ record_skipped_commits() {
   local database="${scope%%:*}" node="${scope#*:}" record directions losses loss status=0
   record=$(get_promotion_progress "${scope}")
   if [[ "${theirs}" != 'removed' ]]; then
-    info "Checking the replication between ${scope} and ${peer} for skipped commits"
+    narrate "Checking the replication between ${scope} and ${peer} for skipped commits"
     directions=$(jq -r --arg peer "${peer}" --arg here "${node},${own}" --arg there "${peer},${theirs}" '.peers[$peer]
       | "\($here),\($there),\(.sent_until | values)", "\($there),\($here),\(.received_until)"' <<<"${record}")
     losses=$(query_each_in_parallel "${directions}" find_skipped_commits "${database}" "${name}") || status=$?

@@ -39,7 +39,7 @@ send_database_update() {
     record_pending_update "${database}" "${kind}"
     # Rarely: an instance was stopped on purpose
     start_stopped_instances "${database}"
-    info "Sending the update of ${database}"
+    narrate "Sending the update of ${database}"
     task=$(start_api_task POST "/v1/databases/${database}${query:+?${query}}" "${directory}/${kind}.json") \
       || abandon_unsent_update "${database}" "$?"
     # shellcheck disable=SC2016  # jq variables

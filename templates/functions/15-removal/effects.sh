@@ -38,10 +38,10 @@ announce_dropped_nodes() {
     nodes=$(assess_host_removal "${database}" '.dropped[]')
     if [[ -n "${nodes}" ]]; then mapfile -t -O "${#dropped[@]}" dropped <<<"${nodes}"; fi
   done
-  names=$(print_shortened_list "${DELETIONS[@]}")
-  if [[ -n "${names}" ]]; then add_irreversible_effect "deleting ${names}"; fi
-  names=$(print_shortened_list "${dropped[@]}")
-  if [[ -n "${names}" ]]; then add_irreversible_effect "dropping ${names}"; fi
+  printf -v names ', %s' "${DELETIONS[@]}"
+  if ((${#DELETIONS[@]} > 0)); then add_irreversible_effect "deleting ${names#, }"; fi
+  printf -v names ', %s' "${dropped[@]}"
+  if ((${#dropped[@]} > 0)); then add_irreversible_effect "dropping ${names#, }"; fi
 }
 
 # Prints how the removal of the lost hosts affects a database. The argument `filter` is a jq filter that selects

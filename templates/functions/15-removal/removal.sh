@@ -149,7 +149,7 @@ plan_host_removal() {
   local database="$1" hosts="$2" fix_for_lost_host="$3"
   local directory="${SHARED_SCRATCH}/databases/${database}"
   local rebuilt
-  info "Checking what the removal does to database ${database}"
+  narrate "Checking what the removal does to database ${database}"
   require_lost_instances_not_recreated "${database}"
   rebuilt=$(get_node_to_rebuild "${database}")
   jq_observe_removal -c --arg id "${database}" --arg api "${RECOVERY_API}" --arg hosts "${hosts}" \

@@ -64,7 +64,7 @@ compare_surviving_nodes() {
   if [[ -z "${lost_nodes}" ]] || ((${#surviving_nodes[@]} == 1)); then
     jq -n --arg node "${surviving_nodes[0]}" '{source_node: $node, findings: [], losses: []}'
   else
-    info "Comparing what the other nodes of database ${database} have received from ${lost_nodes}"
+    narrate "Comparing what the other nodes of database ${database} have received from ${lost_nodes}"
     get_survivor_progress "${database}" "${directory}/status.json" "${surviving_nodes[@]}" \
       | jq_compare_progress -sc --arg lost "${lost_nodes}" --argjson will_repair "${will_repair}"
   fi >"${directory}/progress.json"

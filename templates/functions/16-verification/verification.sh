@@ -46,7 +46,7 @@ check_databases_until_stable() {
   if [[ "${pending}" != *[[:space:]]* ]]; then bulky=("${bulky[@]/%/${pending}}"); fi
   records=$(read_etcd_database_state "${bulky[@]}")
   remaining=$(get_seconds_until_leases_expire "${records}")
-  info "Checking database ${pending//[[:space:]]/, }"
+  narrate "Checking database ${pending//[[:space:]]/, }"
   if ((remaining > 0)); then
     deadline=$(($(get_uptime) + remaining))
     early_reports=$(inspect_databases "${pending}" "${purpose}" "${records}" '')

@@ -195,7 +195,7 @@ require_verified_nodes() {
     warn "${database}:${nodes//$'\n'/, ${database}:} opens unchecked, as --open-node asks"
     return 0
   fi
-  info "Verifying the new nodes of database ${database}"
+  narrate "Verifying the new nodes of database ${database}"
   report=$(check_databases_until_stable "${database}" opening "${DEADLINE_API}")
   if has_requested_action restart "${report}"; then
     run_verification_actions "${report}"
@@ -233,7 +233,7 @@ open_nodes_to_clients() {
   write_update_request "${database}" opening
   require_valid_update "${database}" "${SCRATCH}/opening.json" '' 'run recover.sh --replace'
   if [[ -n "${nodes}" ]]; then info "Opening ${database}:${nodes//, /, ${database}:} to clients"; fi
-  if [[ -n "${hosts}" ]]; then info "Adding the replicas and services of database ${database}"; fi
+  if [[ -n "${hosts}" ]]; then narrate "Adding the replicas and services of database ${database}"; fi
   save_addition_progress "${database}" record_before
   # Change: POST ${RECOVERY_API}/v1/databases/${database} (opens the new nodes, and adds their replicas and services)
   send_database_update "${database}" opening ''

@@ -132,7 +132,7 @@ copy_custom_set_tables() {
   if [[ -n "${order}" ]]; then
     source=$(jq -r .source <<<"${order}")
     providers=$(jq -r '.others[]' <<<"${order}")
-    info "Copying the tables of the user's own replication sets from ${source} to ${node} in database ${database}"
+    narrate "Copying the tables of the user's own replication sets from ${source} to ${node} in database ${database}"
     sql=$(sql_suspend_subscriptions order="${order}")
     # Change: psql SELECT spock.sub_disable(...) (on the rebuilt node, until its tables are copied)
     run_sql_on_node "${database}" "${node}" "${node}" "${sql}"
@@ -243,7 +243,7 @@ refresh_materialized_views() {
   if is_true '.metadata[.rebuilt].views | all(.is_populated)' "${SCRATCH}/metadata-${node}.json"; then
     return 0
   fi
-  info "Refreshing the materialized views of ${node} in database ${database}"
+  narrate "Refreshing the materialized views of ${node} in database ${database}"
   create_missing_objects "${database}" "${node}" view
 }
 

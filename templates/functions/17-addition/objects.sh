@@ -40,7 +40,7 @@ restore_settings_and_grants() {
   if ! is_copied_node "${node}"; then return 0; fi
   statements=$(compare_schema_objects "${database}" "${node}" | jq -c '.sql | values')
   if [[ -z "${statements}" ]]; then return 0; fi
-  info "Restoring the database-level settings and grants on ${node} in database ${database}"
+  narrate "Restoring the database-level settings and grants on ${node} in database ${database}"
   while read -r sql; do
     sql=$(jq -r . <<<"${sql}")
     # Change: psql ALTER {DATABASE,ROLE} ... SET ... (on the rebuilt node: the settings of its database, and of roles in it)

@@ -236,7 +236,7 @@ require_no_writes_to_new_nodes() {
   for database in ${restored}; do copied+="${copied:+, }${database}"; done
   if [[ -z "${copied}" ]]; then return 0; fi
   if [[ -z "${OPTIONS['--writes-paused']:-}" ]] && can_close_nodes_to_clients; then
-    info "The new nodes of ${copied} stay closed to clients until they are verified"
+    narrate "The new nodes of ${copied} stay closed to clients until they are verified"
     return 0
   fi
   warn "pause writes to ${copied} until this script finishes: rows written while a node is added may never replicate"

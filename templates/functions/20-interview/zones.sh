@@ -20,7 +20,7 @@ format_zone_decisions() {
   local hosts="$1"
   local host decision usual="${LOST_HOST_ACTION_OF["${hosts%% *}"]:-return}" exceptions=''
   for host in ${hosts}; do
-    if [[ "${LOST_HOST_ACTION_OF["${host}"]:-return}" != "${usual}" ]]; then usual='return'; fi
+    if [[ -z "${LOST_HOST_ACTION_OF["${host}"]:-}" ]]; then usual='return'; fi
   done
   for host in ${hosts}; do
     decision="${LOST_HOST_ACTION_OF["${host}"]:-return}"

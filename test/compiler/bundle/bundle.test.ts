@@ -16,7 +16,7 @@ test('a bundle has the plan, inventory, runbook and scripts, with the checksums 
   expect(paths).toEqual([
     ...['plan.json', 'inventory.json'],
     ...planOf(declared).scripts.map(({ path }) => path),
-    ...['recover.sh', 'set-up.sh', 'save-images.sh', 'serve-images.sh'],
+    ...['recover.sh', 'remote.sh', 'set-up.sh', 'save-images.sh', 'serve-images.sh'],
     ...['triage.sh', 'before/watch.sh', 'before/alerts.yml'],
     ...['review.sh', 'README.md', 'RUNBOOK.md', 'RUNBOOK.html'],
     ...['REVIEW.md', 'REVIEW.html', 'AUDIT.md', 'AUDIT.html', 'bundle.lock', 'SHA256SUMS'],

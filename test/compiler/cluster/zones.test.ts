@@ -233,7 +233,7 @@ test.each([
 describe('plan drill --lost', () => {
   test('loses the hosts of a zone, and single hosts', () => {
     const plan = buildPlan(parse(write('aabbc/ab')).inventory);
-    const loss = resolveLostHosts(plan, ['a', 's-5'], 'bundle');
+    const loss = resolveLostHosts(plan, ['a', 's-5'], 'bundle', 'return');
     const { hosts } = chooseIncident(
       { plan, recoveryHost: 's-3', lost: loss.ok ? loss.lost : [] },
       'destroyed',
@@ -253,6 +253,8 @@ describe('plan drill --lost', () => {
     [write('aab', { recovery: { host: 's-1' } }), 'a', /the only host on which/u],
     [write('aab').replaceAll('"zone":"a"', '"zone":"a","state":"lost"'), 'b', /already says/u],
   ])('refuses a loss that cannot be practised: %#', (text, name, expected) => {
-    expect(JSON.stringify(resolveLostHosts(planFor(text), [name], 'bundle'))).toMatch(expected);
+    expect(JSON.stringify(resolveLostHosts(planFor(text), [name], 'bundle', 'return'))).toMatch(
+      expected,
+    );
   });
 });

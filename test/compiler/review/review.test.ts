@@ -112,7 +112,8 @@ test('with the digests of an older release, only the unlisted files are new', {
   const { result: now } = await reviewBundle(bundle, file);
   expect(now?.fresh?.map(({ name }) => name)).toEqual([
     ...['file before/alerts.yml', 'file before/watch.sh'],
-    ...['file recover.sh', 'file review.sh', 'file save-images.sh', 'file serve-images.sh'],
+    ...['file recover.sh', 'file remote.sh', 'file review.sh'],
+    ...['file save-images.sh', 'file serve-images.sh'],
     ...['file set-up.sh', 'file triage.sh'],
   ]);
 });

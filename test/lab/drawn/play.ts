@@ -31,6 +31,9 @@ import { readSpecs, readStartTimes } from './observe.ts';
 import type { Installation, Platform } from './platforms.ts';
 import { findSideEffects } from './side-effects.ts';
 
+/** Recovers from the loss, and returns the screen of effects that it has seen. */
+export type Operator = typeof recover;
+
 type Scene = { readonly stage: Stage; readonly installation: Installation; readonly draw: Draw };
 
 /** After a host has returned without any script, Patroni and Spock need this long to catch up by themselves. */
@@ -47,6 +50,7 @@ export async function playDraw(
   state: State,
   { name, note }: Pick<Stage, 'name' | 'note'>,
   draw: Draw,
+  operator: Operator,
 ): Promise<Judgement> {
   const isOld = draw.history.some(({ kind }) => kind === 'upgrade');
   const binary = requireBinary(isOld ? 'PLAN_LAB_OLD_CONTROL_PLANE' : 'PLAN_LAB_CONTROL_PLANE');
@@ -67,7 +71,7 @@ export async function playDraw(
     await liveThrough(scene, event);
   }
   const incident = await openIncident(scene, draw.loss, 'transcript', ordinaryLoad);
-  return playLoss(platform, incident, draw).finally(incident.pauseWrites);
+  return playLoss(platform, incident, draw, operator).finally(incident.pauseWrites);
 }
 
 async function liveThrough(scene: Scene, event: Event): Promise<void> {
@@ -113,14 +117,19 @@ async function openIncident(
   return startIncident({ stage, cluster, bundle, databases, load, directory, access }, name);
 }
 
-async function playLoss(platform: Platform, incident: Incident, draw: Draw): Promise<Judgement> {
+async function playLoss(
+  platform: Platform,
+  incident: Incident,
+  draw: Draw,
+  operator: Operator,
+): Promise<Judgement> {
   const { cluster, commands } = incident;
   const { loss, databases, history } = draw;
   const specs = await readSpecs(cluster, loss.recoveryHost);
   const lostAt = await strike(incident, loss);
   // Without quorum, Patroni restarts a primary as a standby. That has happened by now, and is not the scripts' doing.
   const before = { specs, startTimes: await readStartTimes(cluster, databases) };
-  const screen = await recover(incident, loss);
+  const screen = await operator(incident, loss);
   if (commands.at(-1)?.command === 'bash triage.sh') await sleep(secondsToSettle * 1000);
   await incident.pauseWrites();
   const after = {

@@ -7,11 +7,14 @@ import { $ } from 'zx';
 import { transcripts } from '../operator.ts';
 import { cleanUp, clearLane, openState, type State, sweep } from '../state.ts';
 import { describeDraw, drawIncident } from './draw.ts';
+import { recover } from './loss.ts';
 import { type Platform, swarm, systemd } from './platforms.ts';
-import { playDraw } from './play.ts';
+import { type Operator, playDraw } from './play.ts';
+import { recoverRemotely } from './remote.ts';
 
 const usage = `usage: npm run lab:drawn -- [OPTION...] SEED|FIRST-LAST...
   --systemd   use systemd instead of Swarm
+  --remote    recover with remote.sh, over SSH
   --list      only print what the seeds draw`;
 
 type Row = { readonly seed: number; readonly hasPassed: boolean; readonly result: string };
@@ -26,7 +29,12 @@ function parseSeeds(range: string): readonly number[] {
   );
 }
 
-async function playSeed(platform: Platform, state: State, seed: number): Promise<Row> {
+async function playSeed(
+  platform: Platform,
+  state: State,
+  seed: number,
+  operator: Operator,
+): Promise<Row> {
   const draw = drawIncident(seed);
   const name = join('drawn', `${platform.name}-${seed}`);
   const folder = join(transcripts, name);
@@ -35,12 +43,16 @@ async function playSeed(platform: Platform, state: State, seed: number): Promise
   note(`== ${seed}: ${describeDraw(draw)}`);
   await rm(folder, { recursive: true, force: true });
   await mkdir(folder, { recursive: true });
-  const { verdicts, faults } = await playDraw(platform, state, { name, note }, draw).catch(
-    (error: unknown) => ({
-      verdicts: [],
-      faults: [error instanceof Error ? error.message : String(error)],
-    }),
-  );
+  const { verdicts, faults } = await playDraw(
+    platform,
+    state,
+    { name, note },
+    draw,
+    operator,
+  ).catch((error: unknown) => ({
+    verdicts: [],
+    faults: [error instanceof Error ? error.message : String(error)],
+  }));
   const hasPassed = faults.length === 0;
   if (!hasPassed) {
     await appendFile(join(folder, 'transcript.txt'), `FAILED: ${faults.join('\n')}\n`);
@@ -66,7 +78,12 @@ function printTable(rows: readonly Omit<Row, 'hasPassed'>[]): void {
 
 async function main(): Promise<number> {
   const { values, positionals } = parseArgs({
-    options: { systemd: { type: 'boolean' }, list: { type: 'boolean' }, help: { type: 'boolean' } },
+    options: {
+      systemd: { type: 'boolean' },
+      remote: { type: 'boolean' },
+      list: { type: 'boolean' },
+      help: { type: 'boolean' },
+    },
     allowPositionals: true,
   });
   const seeds = positionals.flatMap(parseSeeds);
@@ -79,6 +96,7 @@ async function main(): Promise<number> {
     return 0;
   }
   const platform = values.systemd ? systemd : swarm;
+  const operator = values.remote ? recoverRemotely : recover;
   await platform.meetRequirements();
   if (platform === swarm) await $({ quiet: true })`npm run --silent build`;
   await sweep();
@@ -88,7 +106,7 @@ async function main(): Promise<number> {
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.once(signal, () => interrupt(null));
   try {
     for (const seed of seeds) {
-      const row = await Promise.race([playSeed(platform, state, seed), interruption]);
+      const row = await Promise.race([playSeed(platform, state, seed, operator), interruption]);
       if (row === null) return 130;
       rows.push(row);
     }
