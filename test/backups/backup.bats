@@ -33,6 +33,7 @@ load case
   rehearse
 }
 
+# bats test_tags=exhaustive
 @test "years of backups do not fill the log, and the lines of recoveries stay" {
   local log="${DATA}/plan-recovery/log"
   line_of() { echo "2026-01-01 00:00:00+0000  $1@host-1  exit status 0"; }
@@ -52,6 +53,7 @@ load case
   back_up 1 'stack control-plane could not be exported'
 }
 
+# bats test_tags=exhaustive
 @test "the export follows a service that was updated after its deploy, and so does the copy that a recovery has left" {
   mkdir -p "${DATA}/plan-recovery"
   cp "${FIXTURES}/stack.expected" "${DATA}/plan-recovery/stack.yaml"
@@ -63,6 +65,7 @@ load case
   diff "${FIXTURES}/stack.expected" "${DATA}/plan-recovery/stack.yaml.old"
 }
 
+# bats test_tags=exhaustive
 @test "the export keeps the digest of a tag that names no version" {
   edit_json "${WORK}/swarm/services.json" '.[0].Spec.TaskTemplate.ContainerSpec.Image = "hub:5000/cp:latest@sha256:45"'
   back_up

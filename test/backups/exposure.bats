@@ -61,6 +61,7 @@ assert_metric() { assert_line "plan_$1{cluster=\"acme\",host=\"host-1\",$2} $3";
   refute_output --partial 'database spread'
 }
 
+# bats test_tags=exhaustive
 @test "the smallest losses are those that trying every set of hosts finds" {
   local layouts="${BATS_TEST_TMPDIR}/layouts" program=templates/functions/19-backup/assess-losses.jq voters down
   # Every database of one or two nodes on five hosts, with up to three instances a node.
@@ -88,6 +89,7 @@ assert_metric() { assert_line "plan_$1{cluster=\"acme\",host=\"host-1\",$2} $3";
   refute_output --partial 'This cluster could be recovered'
 }
 
+# bats test_tags=exhaustive
 @test "a database that could not be rebuilt is a warning, which watch.sh exports" {
   echo '{"databases": []}' >"${WORK}/api/v1/databases"
   add_database shop '1 2 3' '{database_name: "my-shop"}'

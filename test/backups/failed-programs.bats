@@ -31,6 +31,7 @@ SCRIPT
   done
 }
 
+# bats test_tags=exhaustive
 @test "a backup warns of a version that it could not record" {
   rm "${WORK}/api/v1/version"
   back_up 0 'WARNING: could not read the version of the Control Plane, so the backup does not record it'
@@ -54,6 +55,7 @@ SCRIPT
   assert_equal "$(kept)" 1
 }
 
+# bats test_tags=exhaustive
 @test "a failed flock is not another backup" {
   back_up
   break_program flock '--timeout 0 *'
@@ -61,6 +63,7 @@ SCRIPT
   refute_output --partial 'another backup'
 }
 
+# bats test_tags=exhaustive
 @test "a rehearsal blames neither the key, the copy nor the stack file" {
   local rehearsal=(before/rehearse.sh --apply --identity "${WORK}/key")
   BUNDLE=encrypted back_up
@@ -72,6 +75,7 @@ SCRIPT
   done
 }
 
+# bats test_tags=exhaustive
 @test "a copy that rsync cannot fetch is not called missing, and a missing one is not called write-only" {
   BUNDLE=stacked back_up
   break_program rsync '*'
@@ -83,6 +87,7 @@ SCRIPT
   BUNDLE=stacked rehearse 0 'does not let this host read'
 }
 
+# bats test_tags=exhaustive
 @test "a rehearsal says so if it cannot list the API's certificates" {
   back_up
   rehearse
@@ -92,6 +97,7 @@ SCRIPT
   assert_output --partial 'sed: surprise'
 }
 
+# bats test_tags=exhaustive
 @test "a mounted file that find cannot examine makes the backup incomplete" {
   touch "${WORK}/site/mounted.pem"
   # shellcheck disable=SC2016  # a jq variable
@@ -101,6 +107,7 @@ SCRIPT
   assert_output --partial 'find: surprise'
 }
 
+# bats test_tags=exhaustive
 @test "the limits of a process say nothing about the etcd data" {
   stop_control_plane
   for limit in '-n 100' '-f 1000'; do
@@ -111,6 +118,7 @@ SCRIPT
   assert_line --regexp '^UNKNOWN +could not verify that etcd starts'
 }
 
+# bats test_tags=exhaustive
 @test "a damaged CA certificate is named, and a broken openssl blames no certificate" {
   local ca="${DATA}/certificates/ca.crt" prepare=(host-1/1-prepare.sh --fenced 'host-2,host-3')
   stop_control_plane

@@ -85,6 +85,7 @@ load case
   rehearse 75 'could not read the copy of'
 }
 
+# bats test_tags=exhaustive
 @test "a directory is off this host only on a network file system, and a remote only at another address" {
   BUNDLE=mounted
   mkdir -p "${WORK}/share" "${DATA}/plan-recovery"
@@ -99,6 +100,7 @@ load case
   BUNDLE=encrypted back_up 1 'backup.example.com is this host'
 }
 
+# bats test_tags=exhaustive
 @test "a login banner does not make a missing copy pass for one that may not be read" {
   BUNDLE=encrypted
   back_up

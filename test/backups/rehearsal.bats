@@ -67,6 +67,7 @@ read_report() { run sed -n "/^$1\$/,/^\$/p" "${DATA}/plan-recovery/rehearsal-rep
   assert_equal "$(get_etcd_value rehearsal-report.txt Result: | xargs)" UNFINISHED
 }
 
+# bats test_tags=exhaustive
 @test "it uses the archive's certificates, not the host's" {
   cp "${DATA}"/certificates/etcd-{user,server}.key
   back_up
@@ -87,12 +88,14 @@ read_report() { run sed -n "/^$1\$/,/^\$/p" "${DATA}/plan-recovery/rehearsal-rep
   fails 78 'the snapshot checksum does not match'
 }
 
+# bats test_tags=exhaustive
 @test "a backup from when an unknown server was a voting member fails" {
   wrap etcdctl 'real "$@" | sed "/, started, host-1,/ { p; s/host-1/host-9/; }"'
   back_up
   fails 78 'lists the unknown server host-9'
 }
 
+# bats test_tags=exhaustive
 @test "whatever would stop phase 1 fails it" {
   back_up
   # Each fault is found earlier than the one before, so none has to be repaired.
@@ -121,6 +124,7 @@ read_report() { run sed -n "/^$1\$/,/^\$/p" "${DATA}/plan-recovery/rehearsal-rep
   assert_output --partial 'has the image control-plane:v0.10.0, but the Control Plane was running control-plane:v0.10.1'
 }
 
+# bats test_tags=exhaustive
 @test "tools that lack options are named, instead of the backup being called damaged" {
   back_up
   wrap tar 'echo "tar (busybox) 1.35.0"'

@@ -161,6 +161,7 @@ repack() (
   restores "${BACKUPS}/manual.db"
 }
 
+# bats test_tags=exhaustive
 @test "a bare snapshot with a voting member that the inventory lacks is refused" {
   ctl snapshot save "${WORK}/site/small.db"
   stop_control_plane
@@ -171,6 +172,7 @@ repack() (
   expect 3 'Preflight checks passed' host-1/1-prepare.sh --from "${WORK}/site/grown/member/snap/db" --fenced host-8
 }
 
+# bats test_tags=exhaustive
 @test "a raw copy of the database is restored" {
   ctl defrag # commits it
   stop_control_plane

@@ -37,6 +37,7 @@ load case
   assert_equal "$(kept)" '1 2'
 }
 
+# bats test_tags=exhaustive
 @test "on a disk of their own, its size counts, and phase 1 accepts the mount" {
   mount_at "${BACKUPS}" -t tmpfs -o size=50m disk
   head -c 5M /dev/zero >"${BACKUPS}/20200101T000000Z.db"
@@ -62,6 +63,7 @@ load case
   assert_equal "$(kept)" 1
 }
 
+# bats test_tags=exhaustive
 @test "a share that hangs stops a backup, but not phase 1" {
   local share
   # A recovery could start during a backup.

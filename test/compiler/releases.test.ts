@@ -136,7 +136,11 @@ describe.each(releases)('of %s', (commit) => {
     }
   });
 
-  test('plan verify and plan pack: the checksums match, with the scripts for each host', async () => {
+  // Packing is slow, so CI packs the bundles of the first and of the latest release.
+  const tags = ['7763b7b', '9f58b60d'].includes(commit) ? [] : ['exhaustive'];
+  test('plan verify and plan pack: the checksums match, with the scripts for each host', {
+    tags,
+  }, async () => {
     for (const name of ['lost', 'before-the-incident']) {
       const out = join(place, `${commit}-${name}-packed`);
       const packed = await packBundle(bundle(name), { out, key: null, progress: () => {} });

@@ -126,7 +126,7 @@ test.each([
   expect(readFileSync(`compiler/drill/world/answers-${generation}.txt`, 'utf8')).toBe(stdout);
 });
 
-test('the bundle of an earlier release plays on', async () => {
+test('the bundle of an earlier release plays on', { tags: ['exhaustive'] }, async () => {
   const folder = mkdtempSync(join(tmpdir(), 'earlier-'));
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const input = brotliDecompressSync(

@@ -20,7 +20,9 @@ const hosts = ['frankfurt', 'frankfurt', 'london'].map((zone, index) => ({
 }));
 writeFileSync(inventory, JSON.stringify({ cluster: 'acme', hosts }));
 
-test('the record of a destroyed zone has the decision, the promotion, the dropped node and the verdict', async () => {
+test('the record of a destroyed zone has the decision, the promotion, the dropped node and the verdict', {
+  tags: ['exhaustive'],
+}, async () => {
   const logs = join(folder, 'logs');
   const { exitCode, stdout, stderr } = await drill(
     inventory,

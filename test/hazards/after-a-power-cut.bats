@@ -66,6 +66,7 @@ write_stack_file() {
   refute_output --regexp 'hostnamectl|db1'
 }
 
+# bats test_tags=exhaustive
 @test "a renamed survivor is refused before the revival if it has the stack file, and else before its service stops" {
   build_world "${three}"
   set_state host/host-1/former-name db1

@@ -34,6 +34,7 @@ back_up_during_alarm() {
   assert_output --partial 'WARNING: disarming a CORRUPT alarm'
 }
 
+# bats test_tags=exhaustive
 @test "a backup that may be of the corrupt member never starts" {
   back_up_during_alarm
   tar -xOf "${WORLD}/disk/host-1/root/backup.tar" snapshot.db >"${WORLD}/disk/host-1/root/bare.db"

@@ -114,6 +114,7 @@ done
   refused 78 /var/lib/docker/swarm "${prepare}"
 }
 
+# bats test_tags=exhaustive
 @test "phase 4 asks for a restart of a Docker whose overlay networking has not survived the revival" {
   world_before "${start}"
   fault 'ss *:7946' answer ''

@@ -98,6 +98,7 @@ world_with_replica() {
   assert_equal "$(list_placed_hosts)" 'host-1 host-2 host-3'
 }
 
+# bats test_tags=exhaustive
 @test "on systemd, a running Postgres stops an unattended removal, and a replacement machine does not" {
   local script='plain-systemd/host-1/5-remove.sh:host-3'
   compile_variant plain-systemd "${three}" '.orchestrator = "systemd" | del(.swarm)'
@@ -179,6 +180,7 @@ world_with_replica() {
   assert_equal "$(list_placed_hosts)" 'host-1 host-3'
 }
 
+# bats test_tags=exhaustive
 @test "a dropped instance on a file system of its own keeps its host from counting as cleared" {
   world_after "${start}"
   applied "${remove}" --also host-3
@@ -188,6 +190,7 @@ world_with_replica() {
   assert_equal "$(find "${WORLD}/state/keys" -name '*cleared*')" ''
 }
 
+# bats test_tags=exhaustive
 @test "a host that comes back without any script gets no node until its old data is out of the way" {
   compile_with_client
   WORLD_INTACT=yes build_world with-client
@@ -201,6 +204,7 @@ world_with_replica() {
   assert_equal "$(list_placed_hosts)" 'host-1 host-2 host-4'
 }
 
+# bats test_tags=exhaustive
 @test "a removal waits for a client host that is still restarting" {
   compile_with_client
   WORLD_INTACT=yes build_world with-client
@@ -212,6 +216,7 @@ world_with_replica() {
   assert_equal "$(list_placed_hosts)" 'host-1 host-2 host-4'
 }
 
+# bats test_tags=exhaustive
 @test "an instance keeps its data if its removal was recorded, but never sent" {
   world_after "${start}"
   killed_at 'curl *remove_host*' "${remove}" --also host-3
@@ -220,6 +225,7 @@ world_with_replica() {
   assert [ -d "$(data_path host-3 instances/app-n3-host3)" ]
 }
 
+# bats test_tags=exhaustive
 @test "a backup does not replace newer data without showing both" {
   WORLD_INTACT=yes build_world "${three}"
   applied "${three}/before/backup.sh@host-1"
@@ -278,6 +284,7 @@ world_with_replica() {
   refute_output --partial 'Holding'
 }
 
+# bats test_tags=exhaustive
 @test "--hold-promotions counts until phase 4, and outlasts an interruption" {
   world_with_replica "${three}" host-1 host-2
   applied "${prepare}" "${fenced[@]}" --no-partition
@@ -337,6 +344,7 @@ world_with_replica() {
   assert_output --partial 'Promoting '
 }
 
+# bats test_tags=exhaustive
 @test "gossip is muted only during a revival, even if the script is killed" {
   compile_with_client
   build_world with-client

@@ -16,6 +16,7 @@ load ../scripts/case
   assert_output --partial 'stopping either loses quorum'
 }
 
+# bats test_tags=exhaustive
 @test "a removed host can still join later, and its old data is kept" {
   world_with_two_voters
   applied "${verify}"

@@ -13,6 +13,7 @@ pull_by_digest() {
 
 assert_tagged() { assert_ran "^M $1 docker tag ${tag}@sha256:1d ${tag}"; }
 
+# bats test_tags=exhaustive
 @test "a recovery tags the image on the recovery host and on a returning one" {
   build_world "${three}"
   pull_by_digest host-1 host-2
@@ -22,6 +23,7 @@ assert_tagged() { assert_ran "^M $1 docker tag ${tag}@sha256:1d ${tag}"; }
   assert_tagged host-2
 }
 
+# bats test_tags=exhaustive
 @test "a backup tags the image, but moves no tag, and makes no latest of a bare digest" {
   local save="${three}/before/backup.sh@host-1"
   WORLD_INTACT=yes build_world "${three}"
@@ -50,6 +52,7 @@ assert_tagged() { assert_ran "^M $1 docker tag ${tag}@sha256:1d ${tag}"; }
   assert_sound
 }
 
+# bats test_tags=exhaustive
 @test "a survivor that has the stack file's image by its digest creates a new Swarm without a registry" {
   local create='total-loss/node-1/1-prepare.sh'
   world_before "${create}"

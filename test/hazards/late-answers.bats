@@ -46,6 +46,7 @@ assert_sent() {
   assert_sent 1 '^docker service update .*--mount-add.*host-2$'
 }
 
+# bats test_tags=exhaustive
 @test "a backup whose second save fails still copies the first" {
   compile_variant off-host "${three}" '.before = {rsync: "vault:/backups/", allowUnencrypted: true}'
   WORLD_INTACT=1 build_world off-host

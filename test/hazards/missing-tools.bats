@@ -12,6 +12,7 @@ for name in etcd etcdctl etcdutl docker jq curl openssl ip flock; do
   bats_test_function --description "phase 1 reports that ${name} is missing" -- refuses_without "${name}"
 done
 
+# bats test_tags=exhaustive
 @test "etcd tools of versions 3.5 and 3.7 are refused" {
   local tool release
   build_world "${three}"

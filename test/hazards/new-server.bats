@@ -14,6 +14,7 @@ replace_server_that_was_set_up() {
   recovered host-1 'Log in to host-3' --replace host-3
 }
 
+# bats test_tags=exhaustive
 @test "a new server gets the timers and the start guard that the old one had, and takes a backup" {
   replace_server_that_was_set_up
   recovered host-3 'Log in to host-1'

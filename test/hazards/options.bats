@@ -19,6 +19,7 @@ load ../scripts/case
   done
 }
 
+# bats test_tags=exhaustive
 @test "--also does not take a healthy host out of its databases" {
   world_before "${remove}"
   applied "${remove}" --also host-1,host-3

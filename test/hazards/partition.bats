@@ -42,6 +42,7 @@ partition_then_lose_quorum() {
   assert_line --regexp ' shop +BROKEN .* created while host-1 was cut off'
 }
 
+# bats test_tags=exhaustive
 @test "a partition that was ruled out for an interrupted run is assumed again, also after Enter" {
   with_replica "${three}" host-1 host-2
   lose_quorum
@@ -57,6 +58,7 @@ partition_then_lose_quorum() {
   assert_held
 }
 
+# bats test_tags=exhaustive
 @test "two absent servers of four were no majority, so nothing is held" {
   compile_variant four-alive "${three}" '.hosts += [{id: "host-4", addresses: ["192.168.104.4"], mode: "server", state: "alive"}]'
   with_replica four-alive host-1 host-2
@@ -65,6 +67,7 @@ partition_then_lose_quorum() {
   assert_primary host-1 '0 1'
 }
 
+# bats test_tags=exhaustive
 @test "--no-partition does not override a restarted etcd" {
   with_replica "${three}" host-1 host-2
   lose_quorum
@@ -89,6 +92,7 @@ partition_then_lose_quorum() {
   assert_held
 }
 
+# bats test_tags=exhaustive
 @test "a bundle that lists today's servers as client hosts does not restore beside their cluster" {
   local hosts='.hosts = [range(1; 6) | {id: "host-\(.)", addresses: ["192.168.104.\(.)"],
     mode: (if IN(1, LOST) then "server" else "client" end), state: (if IN(LOST) then "returning" else "alive" end)}]'
@@ -164,6 +168,7 @@ start_old_cluster() {
   pass_time 30
 }
 
+# bats test_tags=exhaustive
 @test "nothing is promoted while the old cluster is running, and fenced hosts are waited for afterwards" {
   start_old_cluster
   recover host-1 --yes --promote app

@@ -18,6 +18,7 @@ finish_recovery() {
   refute [ -e "$(data_path host-1 plan-recovery/holds/app:n1)" ]
 }
 
+# bats test_tags=exhaustive
 @test "a stale backup: the old primary returns first, and the one that took over is promoted" {
   with_replica "${three}" host-2 host-3
   restore_stale_backup
@@ -77,6 +78,7 @@ finish_recovery() {
   assert_primary host-2 '0 1 2 3 4'
 }
 
+# bats test_tags=exhaustive
 @test "--hold-promotions holds a primary although the survivor looks current" {
   with_replica "${three}" host-1 host-2
   lose_quorum
@@ -87,6 +89,7 @@ finish_recovery() {
   refute_output --partial 'has no effect'
 }
 
+# bats test_tags=exhaustive
 @test "--hold-promotions warns if quorum was restored without it" {
   promote_replica "${three}"
   recover host-1 --status --hold-promotions
@@ -146,6 +149,7 @@ finish_recovery() {
   assert_output --regexp 'databases/promote\.sh.*app-n1-host2 may rejoin'
 }
 
+# bats test_tags=exhaustive
 @test "a promotion outlasts connections that fail for a while" {
   local query
   with_replica "${three}" host-2 host-1
@@ -158,6 +162,7 @@ finish_recovery() {
   assert_primary host-1 '0 1'
 }
 
+# bats test_tags=exhaustive
 @test "a subscription is not moved while the query of its exact position fails" {
   with_replica "${three}" host-2 host-1
   lose_quorum
@@ -202,6 +207,7 @@ finish_recovery() {
   finish_recovery
 }
 
+# bats test_tags=exhaustive
 @test "a fenced primary is rewound if its unsent commits came from a node that still has them" {
   with_replica "${three}" host-2 host-1
   in_world commit_row unsent
@@ -252,6 +258,7 @@ finish_recovery() {
   assert_held
 }
 
+# bats test_tags=exhaustive
 @test "--promote goes on without an absent instance, whose data is set aside when it returns" {
   with_replica "${three}" host-1 host-2
   restore_stale_backup
@@ -360,6 +367,7 @@ promote_replica() {
   assert_equal "$(get_rows host-2)" '0 1 2'
 }
 
+# bats test_tags=exhaustive
 @test "on systemd, a rollback refuses until the old primary is known to be stopped" {
   compile_variant three-on-systemd "${three}" '.orchestrator = "systemd" | del(.swarm)'
   promote_replica three-on-systemd

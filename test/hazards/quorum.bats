@@ -225,6 +225,7 @@ assert_leader_found() {
   refused 78 'host-2 host-3 can elect a leader' "${start}"
 }
 
+# bats test_tags=exhaustive
 @test "phase 3 waits for a lost packet if it is to let old clients log in" {
   local host
   world_after "${prepare}"

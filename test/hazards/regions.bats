@@ -21,6 +21,7 @@ lose_regions() {
   in_world start_instances
 }
 
+# bats test_tags=exhaustive
 @test "the last commit of a primary on a lost client host is set aside, not rewound" {
   build_regions swarm host-5 host-4
   in_world commit_row unsent
@@ -48,6 +49,7 @@ lose_regions() {
   assert_line --partial 'recover.sh --replace host-5'
 }
 
+# bats test_tags=exhaustive
 @test "a primary on a client host that has rebooted is waited for" {
   build_regions swarm host-5 host-4
   lose_regions
@@ -58,6 +60,7 @@ lose_regions() {
   assert_line --partial 'stays read-only until app-n1-host5 on host-5 is back'
 }
 
+# bats test_tags=exhaustive
 @test "a replica on a lost client host is checked before it follows the primary" {
   build_regions swarm host-4 host-5
   lose_regions
@@ -69,6 +72,7 @@ lose_regions() {
   assert_line --partial 'Install etcdctl 3.6'
 }
 
+# bats test_tags=exhaustive
 @test "a hold does not suggest replacing a host that is up" {
   build_regions swarm host-4 host-1
   in_world cause_incident

@@ -180,6 +180,7 @@ finish_after() {
   finish_after d15c931b start host-2 host-3
 }
 
+# bats test_tags=exhaustive
 @test "1d5b397a stopped after phase 4: the current scripts finish the same recovery" {
   finish_after 1d5b397a start host-2 host-3
 }
@@ -194,6 +195,7 @@ finish_after() {
   finish_after ce12268c start host-2 host-3
 }
 
+# bats test_tags=exhaustive
 @test "recover/1: recover.sh --json says all that it said since cb1fd744" {
   local release folder reports
   for release in cb1fd744 ce12268c 6f16a8ba 1d5b397a d15c931b f74532f1 e8252dce 9f58b60d; do

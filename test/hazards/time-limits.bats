@@ -63,6 +63,7 @@ stops_on_signal() {
   assert_line --regexp 'Waiting for it .*: a\] \$\(b\) \*$'
 }
 
+# bats test_tags=exhaustive
 @test "a timeout names the option that lets a slow etcd start, and recover.sh passes that on" {
   world_before "${rewrite}"
   fault 'etcdctl *get plan-recovery' slow 70

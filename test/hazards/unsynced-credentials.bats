@@ -34,6 +34,7 @@ comes_back_after_losing_quorum() {
   assert_voters host-1 host-2
 }
 
+# bats test_tags=exhaustive
 @test "the second voter has lost its credentials, and the same machine joins again" {
   comes_back_after_losing_quorum "${three}"
 }
@@ -41,6 +42,7 @@ comes_back_after_losing_quorum() {
 # bats test_tags=exhaustive
 @test "the same on systemd" { comes_back_after_losing_quorum systemd; }
 
+# bats test_tags=exhaustive
 @test "a joining server's credentials are made synchronous before the join" {
   world_with_new_server "${three}"
   assert_regex "$(changes | tr '\n' ' ')" 'chattr -R \+S certificates generated.config.json.*/v1/cluster/join '

@@ -4,6 +4,7 @@ load ../scripts/case
 
 set_version() { fault "curl * -f http://$1:3000/v1/version" answer "{\"version\": \"$2\"}"; }
 
+# bats test_tags=exhaustive
 @test "a backup is not restored under an older release, under a newer one only on request, and an unknown one is pointed out" {
   local prepare='systemd/host-1/1-prepare.sh' from=(--from /root/backup.tar)
   WORLD_INTACT=yes build_world systemd

@@ -3,7 +3,7 @@
 # succeeds, and a second run changes nothing.
 load case
 
-# CI runs the three-server example, the restore after a total loss, and the first script of each kind that they lack.
+# CI runs the first script of each kind, and the restore after a total loss.
 register_tests() {
   local bundle plan script kind tags
   local -A seen=()
@@ -13,7 +13,7 @@ register_tests() {
       | "\($bundle)/\(.script)"'
   done); do
     kind="${script##*/}" kind="${kind%:*}"
-    if [[ "${script}" =~ ^("${three}"|total-loss/node-1/[1-4]|total-loss/node-2/6-reattach) || -z "${seen["${kind}"]:-}" ]]; then
+    if [[ "${script}" == total-loss/node-1/[1-4]* || -z "${seen["${kind}"]:-}" ]]; then
       tags='slow'
     else
       tags='exhaustive'

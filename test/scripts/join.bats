@@ -92,6 +92,7 @@ load case
   assert_output --partial 'the databases of host-2 need 1907348633 MB'
 }
 
+# bats test_tags=exhaustive
 @test "a new manager waits longer than usual for the Swarm to accept a change" {
   world_after "${start}"
   recovered host-1 'Log in to host-2' --replace host-2,host-3
@@ -103,10 +104,12 @@ load case
 
 @test "a server that has joined with a worker's token is told how to become a manager" {
   world_before "${join}"
+  replace_machine host-2
   fails 75 'has joined the Swarm as a worker' "${join}" --swarm-token-file /root/worker-token
   assert_fix 'docker node promote'
 }
 
+# bats test_tags=exhaustive
 @test "a missing image is named before the new machine needs it" {
   world_after "${start}"
   recovered host-1 'Log in to host-2' --replace host-2,host-3
@@ -120,6 +123,7 @@ load case
   recovered host-2 'Log in to host-3' --swarm-token-file /root/manager-token
 }
 
+# bats test_tags=exhaustive
 @test "a new machine whose image was loaded without its digest gets the tag, unless a registry has the digest" {
   world_after "${start}"
   recovered host-1 'Log in to host-2' --replace host-2,host-3
@@ -137,6 +141,7 @@ load case
   assert_not_ran '.*--image .*host-3'
 }
 
+# bats test_tags=exhaustive
 @test "a new server never trades a digest for a tag that names no version" {
   local image
   world_after "${start}"
@@ -159,6 +164,7 @@ load case
 
 clients='guide-rejoin/host-1/7-start-clients.sh'
 
+# bats test_tags=exhaustive
 @test "an old client host that is a new Swarm node keeps the digest that it has" {
   world_before "${clients}"
   set_state image "$(get_state image)@sha256:1d"

@@ -118,6 +118,7 @@ assert_repointed() {
   assert_file_contains "$(here plan-recovery/inventory.json)" '"192.168.204.3"'
 }
 
+# bats test_tags=exhaustive
 @test "a wrong address is refused before anything changes" {
   local script='movable/host-1/1-prepare.sh'
   world_with_moved_site
@@ -143,6 +144,7 @@ assert_repointed() {
   refused_with 78 'etcd is listening at 192.168.104.1, the former address of host-1' "${script}" "${first_command[@]:2}"
 }
 
+# bats test_tags=exhaustive
 @test "a key that cannot be certified again is reported with openssl's reason" {
   world_with_moved_site
   applied movable/host-1/1-prepare.sh "${first_command[@]:2}"

@@ -49,6 +49,7 @@ stack_file="${WORLD}/disk/node-1/root/control-plane.yaml"
   allowed "${enter}" --swarm-token-file root/manager-token
 }
 
+# bats test_tags=exhaustive
 @test "a missing image is pulled before the Swarm is created, or else refused" {
   build_world total-loss
   sed -i '/^  node-1:/a\    image: control-plane:v0.10.0' "${stack_file}"
@@ -78,6 +79,7 @@ stack_file="${WORLD}/disk/node-1/root/control-plane.yaml"
   assert_line "'0.0.0.0:12377' true ':12377'"
 }
 
+# bats test_tags=exhaustive
 @test "a host that has moved keeps the settings of the Swarm that it leaves, even if it is interrupted" {
   local moved=(--address 192.168.204.1 --fenced 'host-1,host-2,host-3')
   build_world "${three}"

@@ -22,6 +22,7 @@ load ../hazards/replicas
   assert_output --regexp 'held.*read-only.*writable'
 }
 
+# bats test_tags=exhaustive
 @test "a host that no node needs waits for the one that ends an outage" {
   with_replica "${three}" host-3 host-1
   in_world edit_database app '.spec.nodes |= .[:1]'
@@ -44,6 +45,7 @@ load ../hazards/replicas
   done
 }
 
+# bats test_tags=exhaustive
 @test "a database is INCOMPLETE while a replacement is pending, and ok once that host is retired" {
   world_after "${verify}"
   lose_hosts host-3

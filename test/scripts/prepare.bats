@@ -155,6 +155,7 @@ CASES
   assert_order 'ss --kill .*:12377$' 'docker swarm init --force-new-cluster'
 }
 
+# bats test_tags=exhaustive
 @test "databases are left alone while the Swarm has a leader" {
   world_after "${prepare}"
   clear_journal
@@ -162,6 +163,7 @@ CASES
   assert_not_ran 'ss --kill|pg_ctl|docker kill postgres-'
 }
 
+# bats test_tags=exhaustive
 @test "a restore that fails leaves the Swarm and its databases alone" {
   build_world "${three}"
   fault 'etcdutl snapshot restore*' fail '1 Error: no space left on device'

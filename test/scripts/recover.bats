@@ -103,6 +103,7 @@ load case
   refute_output --partial 'remove-host-3'
 }
 
+# bats test_tags=exhaustive
 @test "recover.sh leads through both replacements, and gives them their nodes in one update" {
   world_after "${start}"
   recovered host-1 'Log in to host-2' --replace host-2,host-3

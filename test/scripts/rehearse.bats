@@ -17,6 +17,7 @@ rehearse="${three}/before/rehearse.sh@host-1"
 # Prints a field of host-1's report.
 get_report_field() { sed -n "s/^$1: *//p" "$(here plan-recovery/rehearsal-report.txt)"; }
 
+# bats test_tags=exhaustive
 @test "recipe: a report for an auditor" {
   local section field
   WORLD_INTACT=yes build_world "${three}"
@@ -42,6 +43,7 @@ get_report_field() { sed -n "s/^$1: *//p" "$(here plan-recovery/rehearsal-report
   assert_line '- An off-host copy: this bundle sends none.'
 }
 
+# bats test_tags=exhaustive
 @test "a dry run keeps the report, and a failure replaces it" {
   WORLD_INTACT=yes build_world "${three}"
   applied "${rehearse}"
@@ -115,6 +117,7 @@ get_report_field() { sed -n "s/^$1: *//p" "$(here plan-recovery/rehearsal-report
   assert_file_contains "$(here plan-recovery/backup)" 'revision 1000'
 }
 
+# bats test_tags=exhaustive
 @test "a backup holds the version manifest, and the rehearsal lists the images that no backup holds" {
   WORLD_INTACT=yes build_world "${three}"
   mkdir "$(here manifests)"
@@ -127,6 +130,7 @@ get_report_field() { sed -n "s/^$1: *//p" "$(here plan-recovery/rehearsal-report
   assert_line files/data/pgedge/control-plane/manifests/cache.json
 }
 
+# bats test_tags=exhaustive
 @test "a site that has never downloaded a manifest gets the built-in default image" {
   local default='ghcr.io/pgedge/pgedge-postgres:18.7-spock5.0.15-standard-1'
   WORLD_INTACT=yes build_world "${three}"

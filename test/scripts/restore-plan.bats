@@ -56,6 +56,7 @@ edit_plan() {
   assert_file_contains "$(here plan-recovery/log)" '"subject":"app:n1","effect":"is-promoted-if-caught-up"'
 }
 
+# bats test_tags=exhaustive
 @test "the same command continues after phase 1 has applied the saved plan" {
   lose_primary
   save_plan
@@ -87,6 +88,7 @@ edit_plan() {
   refused_with 78 'is a restore plan for host-2, not host-1' "${prepare}" --plan "${saved}" "${fenced[@]}"
 }
 
+# bats test_tags=exhaustive
 @test "a plan is accepted after a mail program or an editor has reformatted it" {
   lose_primary
   save_plan
@@ -106,6 +108,7 @@ edit_plan() {
   refused_with 78 'this machine has rebooted since the check' "${prepare}" --plan "${saved}" "${fenced[@]}"
 }
 
+# bats test_tags=exhaustive
 @test "no option changes a saved plan" {
   lose_primary
   save_plan
@@ -121,6 +124,7 @@ edit_plan() {
   done
 }
 
+# bats test_tags=exhaustive
 @test "a run with a saved plan ends after phase 4, even if the inventory has given hosts up" {
   compile_variant retired "${three}" '.hosts[1:][].state = "retired"'
   build_world retired
@@ -133,6 +137,7 @@ edit_plan() {
   assert_refuses 78 'No restore plan was saved'
 }
 
+# bats test_tags=exhaustive
 @test "a saved plan that can no longer be finished leads to a new one" {
   lose_primary
   save_plan
@@ -194,6 +199,7 @@ edit_plan() {
   applied "${restore}"
 }
 
+# bats test_tags=exhaustive
 @test "the usual recovery needs no script in rare/, and those run only as a step of a phase" {
   local name
   lose_primary
@@ -204,6 +210,7 @@ edit_plan() {
   refute_output --partial 'rare/'
 }
 
+# bats test_tags=exhaustive
 @test "the same command continues an interrupted phase 4, but only with an intact plan" {
   lose_primary
   save_plan --no-partition
@@ -220,6 +227,7 @@ edit_plan() {
   assert_line --partial 'Promoting app-n1-host1'
 }
 
+# bats test_tags=exhaustive
 @test "a saved plan does not force a new Swarm cluster if the Swarm loses its leader later" {
   build_world "${three}"
   save_plan

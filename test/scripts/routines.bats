@@ -60,6 +60,7 @@ run_unattended() {
   assert_equal "$(get_state host/host-3/power) $(changes)" 'off '
 }
 
+# bats test_tags=exhaustive
 @test "a restore plan is saved, and applied once it is approved" {
   local section='Have the restore plan approved' commands fields
   build_world before-the-incident

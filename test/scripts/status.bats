@@ -23,6 +23,7 @@ open_five_servers() {
   applied "$1/host-1/1-prepare.sh" --fenced host-3,host-4,host-5
 }
 
+# bats test_tags=exhaustive
 @test "--status names one step, which is recover.sh, and every host names the same" {
   build_world "${three}"
   assert_next host-1 'Next: here on host-1, run: bash recover.sh'
@@ -62,6 +63,7 @@ open_five_servers() {
   assert_output --regexp 'host-2 .*\[retire\].*Remove host-2. Type host-2'
 }
 
+# bats test_tags=exhaustive
 @test "a change of mind reaches the other hosts once it is confirmed, and ends if the host returns" {
   world_after "${start}"
   answer replace return no
@@ -91,6 +93,7 @@ open_five_servers() {
   assert_output --regexp 'host-2 .*\[return\]'
 }
 
+# bats test_tags=exhaustive
 @test "a rollback ends the answers" {
   build_world "${three}"
   fault 'mv -T -- etcd *' fail '1 Input/output error' 1
@@ -120,6 +123,7 @@ open_five_servers() {
   refute_output --regexp 'Not answering|To confirm'
 }
 
+# bats test_tags=exhaustive
 @test "a second survivor on systemd, which has no mark to see, is told where a recovery may have begun" {
   open_five_servers five-on-systemd '.orchestrator = "systemd" | del(.swarm)'
   recover host-2 --status
@@ -173,6 +177,7 @@ get_recorded_decisions() { cat -- "${WORLD}/state/keys/$(get_state current)/plan
   assert_output --partial 'return has no effect on host-2, because it has already been removed'
 }
 
+# bats test_tags=exhaustive
 @test "a record that cannot be read sends nobody to a host that may be destroyed" {
   build_world "${three}"
   recovered host-1 'Log in to host-3' "${fenced[@]}" --replace host-2
@@ -198,6 +203,7 @@ get_recorded_decisions() { cat -- "${WORLD}/state/keys/$(get_state current)/plan
   assert_next host-2 'The recovery is finished'
 }
 
+# bats test_tags=exhaustive
 @test "a Control Plane that is still starting is waited for, and no second recovery begins" {
   world_after systemd/host-1/4-start.sh
   in_world rebooted host-1
@@ -248,6 +254,7 @@ get_recorded_decisions() { cat -- "${WORLD}/state/keys/$(get_state current)/plan
   assert has_step host-3 join
 }
 
+# bats test_tags=exhaustive
 @test "a rebooted manager that stays down in the Swarm is waited for once, and is told to restart Docker" {
   world_after three-servers-two-lost/host-2/6-reattach.sh
   set_state "node/$(get_state host/host-2/node)/status" down
@@ -273,6 +280,7 @@ get_recorded_decisions() { cat -- "${WORLD}/state/keys/$(get_state current)/plan
   refute_output --regexp 'ERROR|A recovery has begun on'
 }
 
+# bats test_tags=exhaustive
 @test "a split brain comes first, names the old cluster's hosts, and ends when one of them is reattached" {
   compile_variant plain-systemd "${three}" '.orchestrator = "systemd" | del(.swarm)'
   build_world plain-systemd

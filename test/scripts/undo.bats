@@ -56,6 +56,7 @@ nothing_to_roll_back() {
   nothing_to_roll_back "${undo}"
 }
 
+# bats test_tags=exhaustive
 @test "a rollback does not ask for a Swarm that phase 1 has not revived yet" {
   build_world "${three}"
   killed_at 'docker swarm init*' "${prepare}" "${fenced[@]}"

@@ -31,6 +31,7 @@ add_repair_note() {
   assert_output --partial "--accept ${id} accepts nothing"
 }
 
+# bats test_tags=exhaustive
 @test "an acceptance covers no repair note that was added after its ID was shown" {
   local id
   world_after "${verify}"

@@ -33,6 +33,7 @@ load case
   assert_not_ran 'docker service update'
 }
 
+# bats test_tags=exhaustive
 @test "with two voters, neither is restarted, and both survive the deletion of the old data" {
   world_with_two_voters
   applied "${verify}"
@@ -189,6 +190,7 @@ load case
   already_done guide-rejoin/host-1/8-verify.sh
 }
 
+# bats test_tags=exhaustive
 @test "on systemd, a database without an instance on the recovery host is verified where the advice says" {
   local here='systemd/host-1/8-verify.sh' there='systemd/databases/verify-databases.sh@host-2'
   world_before "${here}"

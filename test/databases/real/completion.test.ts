@@ -175,7 +175,9 @@ test('a materialized view is filled even if that takes longer than a query may',
   expect(sql('n2', 'SELECT id FROM slow')).toBe('1');
 });
 
-test('a table whose copy has died is copied again, and no node loses a row', async () => {
+test('a table whose copy has died is copied again, and no node loses a row', {
+  tags: ['exhaustive'],
+}, async () => {
   const { sql, rebuild, complete, backUp, applyFrom, call, replicate } = await startDatabase(
     'n1',
     'n2',

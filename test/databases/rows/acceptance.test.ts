@@ -44,7 +44,9 @@ test.each([
   await expectQuestion(site);
 });
 
-test('an accepted balance may change, as long as the nodes stay the same amount apart', async () => {
+test('an accepted balance may change, as long as the nodes stay the same amount apart', {
+  tags: ['exhaustive'],
+}, async () => {
   const site =
     await startSurvivors(`CREATE TABLE accounts (id int PRIMARY KEY, balance numeric NOT NULL, note text);
     ${declareDelta('accounts', 'balance')}; INSERT INTO accounts VALUES (1, 100, 'new')`);

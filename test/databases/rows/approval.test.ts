@@ -108,7 +108,9 @@ test('a table that stays locked is no reason to give up rows', {
   site.expectEqual('orders');
 });
 
-test('a row that is written after the plan keeps that value, even if it is the old one', async () => {
+test('a row that is written after the plan keeps that value, even if it is the old one', {
+  tags: ['exhaustive'],
+}, async () => {
   const site = await startSurvivors('CREATE TABLE switches (id int PRIMARY KEY, is_on boolean)');
   await site.commit('n3', 'INSERT INTO switches VALUES (1, true)');
   await site.loseN3('UPDATE switches SET is_on = false');

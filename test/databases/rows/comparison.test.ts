@@ -59,7 +59,9 @@ test('a gap reads only the tables that its commits have touched', exhaustive, as
   expect(await countRowsRead(site)).toBe(0);
 });
 
-test('a comparison that runs out of time says what is left, and the next one goes on', async () => {
+test('a comparison that runs out of time says what is left, and the next one goes on', {
+  tags: ['exhaustive'],
+}, async () => {
   const site = await startSurvivors(orders);
   fill(site, 120_000);
   site.onlyOn('n2', 'UPDATE orders SET total = 0 WHERE id IN (1, 120000)');
@@ -80,7 +82,9 @@ test('a comparison that runs out of time says what is left, and the next one goe
   expect((await countRowsRead(site)) - read).toBeLessThan(3 * 70_100);
 });
 
-test('a primary can be vacuumed while the comparison waits, and a dropped partition does not end it', async () => {
+test('a primary can be vacuumed while the comparison waits, and a dropped partition does not end it', {
+  tags: ['exhaustive'],
+}, async () => {
   const { sql, replicate, lock, repair } = await startSurvivors(
     `CREATE TABLE a_queue (id int PRIMARY KEY); INSERT INTO a_queue SELECT generate_series(1, 1000);
     CREATE TABLE accounts (id int PRIMARY KEY); CREATE TABLE events (id int PRIMARY KEY) PARTITION BY RANGE (id);
@@ -166,7 +170,9 @@ test('a missed purge is planned in time', { tags: ['exhaustive'] }, async () => 
   expectExit(plan, 78, /n2 +public.orders +0 +0 +16000 /u, 'needs your approval');
 });
 
-test('identical rows without a key are counted, and a difference in them is named', async () => {
+test('identical rows without a key are counted, and a difference in them is named', {
+  tags: ['exhaustive'],
+}, async () => {
   const { onlyOn, verifyWith } = await startSurvivors(
     "CREATE TABLE clicks (page text); INSERT INTO clicks SELECT '/' FROM generate_series(1, 100000)",
   );
@@ -273,7 +279,9 @@ test('a schema change that reached one survivor is named, until it is made or ap
   expectExit(await verify(), 0, /db1 +ok/u);
 });
 
-test('a transaction that is discarded after its table has been scanned is still found', async () => {
+test('a transaction that is discarded after its table has been scanned is still found', {
+  tags: ['exhaustive'],
+}, async () => {
   const { commit, lock, discard, verifyWith } = await startSurvivors(
     `${orders}; CREATE TABLE visits (id int PRIMARY KEY)`,
   );

@@ -54,7 +54,9 @@ test('a discard that an earlier comparison has left unsettled still counts', {
   expect(rowsOf('n2', 'orders')).toBe('(7)');
 });
 
-test('a node that does not log its discards cannot be shown to be complete', async () => {
+test('a node that does not log its discards cannot be shown to be complete', {
+  tags: ['exhaustive'],
+}, async () => {
   const { sql, loseN3, removeN3, rowsOf } = await startSurvivors(orders);
   const scope = hasSpock ? 'SYSTEM' : 'ROLE pgedge'; // only a known setting can be set for the server
   sql('n1', `ALTER ${scope} SET spock.exception_logging = 'none'; SELECT pg_reload_conf()`);
@@ -155,7 +157,9 @@ withSpock('a commit that every survivor has discarded is named', async () => {
   expectExit(await verify(), 0, /db1 +REPAIR .*agree on public.orders/su);
 });
 
-test('the approval of a balance expires once its node is no longer complete', async () => {
+test('the approval of a balance expires once its node is no longer complete', {
+  tags: ['exhaustive'],
+}, async () => {
   const { loseN3, discardChange, removeN3 } = await startSurvivors(`${accounts}; ${orders}`);
   await loseN3(deposit(10));
   const choice = findChoice((await removeN3()).output, 'n1 is right');

@@ -32,7 +32,9 @@ test('an open copy is repaired only on approval, and only in the rows that were 
   expectExit(await approve(refusal), 0, 'on n2 (2 deletes)');
 });
 
-test('a copy that is opened after the plan was made is not changed', async () => {
+test('a copy that is opened after the plan was made is not changed', {
+  tags: ['exhaustive'],
+}, async () => {
   const site = await startCopy('closed');
   const held = await site.lock('n2', 'orders', 'SHARE');
   const repair = site.launch('repair', '--apply');

@@ -91,7 +91,9 @@ test('a connection that broke before the incident proves nothing', {
   expect(site.rowsOf('n2', 'orders')).toBe('');
 });
 
-test('a discarded delete in a filtered table is not taken for an intended difference', async () => {
+test('a discarded delete in a filtered table is not taken for an intended difference', {
+  tags: ['exhaustive'],
+}, async () => {
   const { commit, onlyOn, discard, verify, verifyWith } = await startSurvivors(orders);
   await commit('n1', 'INSERT INTO orders VALUES (1), (2)');
   for (const node of ['n1', 'n2', 'n3'] as const)
@@ -134,7 +136,9 @@ test('a discard from before any loss proves nothing', async () => {
   expect(sql('n2', 'SELECT count(*) FROM orders')).toBe('1001');
 });
 
-test('a discarded row without a key is not taken for an intended difference', async () => {
+test('a discarded row without a key is not taken for an intended difference', {
+  tags: ['exhaustive'],
+}, async () => {
   const { onlyOn, discardChange, verify, verifyWith, rowsOf } = await startSurvivors(
     'CREATE TABLE audit (id int); CREATE TABLE purged (id int)',
   );
@@ -153,7 +157,9 @@ test('a discarded row without a key is not taken for an intended difference', as
   expect(rowsOf('n2', 'audit')).toBe('(7)');
 });
 
-test('a delete that was discarded after the loss is repaired by its key', async () => {
+test('a delete that was discarded after the loss is repaired by its key', {
+  tags: ['exhaustive'],
+}, async () => {
   const { commit, onlyOn, loseN3, discard, removeN3, rowsOf } = await startSurvivors(orders);
   await commit('n1', 'INSERT INTO orders VALUES (1)');
   onlyOn('n2', 'INSERT INTO orders VALUES (2)');
@@ -163,7 +169,9 @@ test('a delete that was discarded after the loss is repaired by its key', async 
   expect(rowsOf('n2', 'orders')).toBe('(2,) (3,)');
 });
 
-test('after --accept-divergence, a later discard changes no row', async () => {
+test('after --accept-divergence, a later discard changes no row', {
+  tags: ['exhaustive'],
+}, async () => {
   const { commit, loseN3, removeN3, discard, verify, rowsOf } = await startSurvivors(orders);
   await commit('n3', 'INSERT INTO orders VALUES (1), (2)');
   await loseN3("INSERT INTO orders VALUES (100, 'paid'); DELETE FROM orders WHERE id = 1");

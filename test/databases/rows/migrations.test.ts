@@ -31,7 +31,9 @@ test('the run that finds a discarded schema change does not call the database ok
   expectExit(await verify(), 0, /db1 +REPAIR/u, 'n2 has discarded schema changes');
 });
 
-test('queries, bodies and security switches are compared, and a copy of them is equal', async () => {
+test('queries, bodies and security switches are compared, and a copy of them is equal', {
+  tags: ['exhaustive'],
+}, async () => {
   const { sql, replicate, rebuild, call } = await startNodes('n1', 'n2');
   await replicate(
     'n1',

@@ -142,7 +142,9 @@ test(
   },
 );
 
-test('schemas that replicate differently need a decision, and the summary says so', async () => {
+test('schemas that replicate differently need a decision, and the summary says so', {
+  tags: ['exhaustive'],
+}, async () => {
   const { onlyOn, call } = await startSurvivors(
     `${shop}; ALTER TABLE lines ALTER quantity SET NOT NULL`,
   );

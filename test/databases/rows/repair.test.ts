@@ -64,7 +64,9 @@ test('a survivor gets the inserts, updates and deletes that it has missed, and o
   expect(rowsOf('n2', ...tables)).toBe(lagging);
 });
 
-test('columns of any type and collation are compared by their exact text, and repaired', async () => {
+test('columns of any type and collation are compared by their exact text, and repaired', {
+  tags: ['exhaustive'],
+}, async () => {
   const { commit, loseN3, removeN3, expectEqual } = await startSurvivors(
     `CREATE TYPE pair AS (a int, b int); CREATE EXTENSION citext;
     CREATE TABLE mixed (key citext, hash text COLLATE "POSIX", first text COLLATE "C", last text COLLATE "POSIX",
@@ -135,7 +137,9 @@ test('an accepted difference stays accepted, and is still named', {
   expect(sql('n2', 'SELECT count(*) FROM orders')).toBe('3');
 });
 
-test('without the WAL, nothing changes until the operator has decided on possible deletes', async () => {
+test('without the WAL, nothing changes until the operator has decided on possible deletes', {
+  tags: ['exhaustive'],
+}, async () => {
   const { sql, commit, loseN3, removeN3, rowsOf, expectEqual } = await startSurvivors(
     'CREATE TABLE pending (id int PRIMARY KEY); CREATE TABLE ledger (id int PRIMARY KEY)',
   );
@@ -150,7 +154,9 @@ test('without the WAL, nothing changes until the operator has decided on possibl
   expectEqual('pending', 'ledger');
 });
 
-test('a missed TRUNCATE is named, also in a table without a key', async () => {
+test('a missed TRUNCATE is named, also in a table without a key', {
+  tags: ['exhaustive'],
+}, async () => {
   const { commit, loseN3, removeN3, rowsOf } = await startSurvivors(schema);
   await commit('n3', "INSERT INTO log VALUES ('old')");
   await loseN3("TRUNCATE log; INSERT INTO log VALUES ('new')");
@@ -191,7 +197,9 @@ test('a commit that swaps unique values is applied whole', { tags: ['exhaustive'
   expect(rowsOf('n2', 'queue', 'orders')).toBe('(1,1) (2,2)\n(1,)');
 });
 
-test('a commit that cannot be applied whole is not applied at all, and no row is quoted', async () => {
+test('a commit that cannot be applied whole is not applied at all, and no row is quoted', {
+  tags: ['exhaustive'],
+}, async () => {
   const { onlyOn, loseN3, removeN3, rowsOf } = await startSurvivors(schema);
   onlyOn('n2', line(2, "'private'"));
   await loseN3(
@@ -208,7 +216,9 @@ test('a commit that cannot be applied whole is not applied at all, and no row is
   expect(rowsOf('n2', 'events', 'log')).toBe('');
 });
 
-test('a row that is deleted while it is being copied does not come back', async () => {
+test('a row that is deleted while it is being copied does not come back', {
+  tags: ['exhaustive'],
+}, async () => {
   const { onlyOn, loseN3, removeN3, connectTo, rowsOf } = await startSurvivors(orders);
   await loseN3('INSERT INTO orders VALUES (1)');
   // The delete reaches n2 just before the row does, where it finds nothing.
@@ -253,7 +263,9 @@ test('--source-of-truth approves every table of its database, even from the node
   );
 });
 
-test('a site can forbid repairs, with an option or in the inventory, and still verify', async () => {
+test('a site can forbid repairs, with an option or in the inventory, and still verify', {
+  tags: ['exhaustive'],
+}, async () => {
   const { loseN3, removeN3, forbidRepairs, rowsOf, read, onlyOn, verifyWith } =
     await startSurvivors(orders);
   await loseN3('INSERT INTO orders VALUES (1)');
@@ -334,7 +346,9 @@ test("no function of a table's owner runs as a superuser, even one that resets i
   expect(site.sql('n2', "SELECT rolbypassrls FROM pg_roles WHERE rolname = 'shop'")).toBe('f');
 });
 
-test('rows that were applied twice are deleted, but not those that only look alike', async () => {
+test('rows that were applied twice are deleted, but not those that only look alike', {
+  tags: ['exhaustive'],
+}, async () => {
   const { applyFrom, verify, rowsOf } = await startSurvivors(schema);
   for (const receivers of [['n1', 'n2', 'n3'], ['n2']] as const) {
     for (const node of receivers) {
@@ -368,7 +382,9 @@ test('a loss that a promotion has recorded is repaired by verification, and then
   expect([...cluster.etcd.keys()].join()).not.toContain('losses');
 });
 
-test('a new copy loses the rows that it has more often than its source, and gets an update that it has ignored', async () => {
+test('a new copy loses the rows that it has more often than its source, and gets an update that it has ignored', {
+  tags: ['exhaustive'],
+}, async () => {
   const { sql, replicate, rebuild, applyFrom, call, markAsCopy } = await startNodes(
     'n1',
     'n2',
@@ -440,7 +456,9 @@ test('no trigger fires, so none has its effect twice, and an undo refuses to los
   expect(rowsOf('n2', 'balance', 'payments')).toBe('(1,0)');
 });
 
-test('neither an earlier acceptance nor a table without a key hides part of a missed commit', async () => {
+test('neither an earlier acceptance nor a table without a key hides part of a missed commit', {
+  tags: ['exhaustive'],
+}, async () => {
   const { onlyOn, repair, loseN3, removeN3, replicate, rowsOf } = await startSurvivors(
     `${orders}; CREATE TABLE audit (id int); CREATE TABLE stock (id int PRIMARY KEY)`,
   );

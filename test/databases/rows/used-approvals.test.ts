@@ -41,7 +41,9 @@ test('a used ID deletes neither another row nor the same row again', async () =>
   }
 });
 
-test('an unused ID covers neither another row nor a later version of its row', async () => {
+test('an unused ID covers neither another row nor a later version of its row', {
+  tags: ['exhaustive'],
+}, async () => {
   const site = await startSurvivors('CREATE TABLE orders (id int PRIMARY KEY, note text)');
   site.onlyOn('n2', 'INSERT INTO orders VALUES (1)');
   const first = findN1(await compare(site));
@@ -116,7 +118,9 @@ test('the first choice shows its rows, and covers more discarded inserts, but no
   expectExit(await remove('--approve', findProposal(refusal.output)), 0, '(2 inserts, 1 delete)');
 });
 
-test('a row that begins to differ during an approved repair is asked about', async () => {
+test('a row that begins to differ during an approved repair is asked about', {
+  tags: ['exhaustive'],
+}, async () => {
   const site = await startSurvivors(`${orders}; INSERT INTO orders VALUES (9)`);
   await site.loseN3('INSERT INTO orders VALUES (1)');
   const id = findProposal((await site.runScript('remove-host-3', '--apply')).output);
@@ -130,7 +134,9 @@ test('a row that begins to differ during an approved repair is asked about', asy
   expect(site.rowsOf('n2', 'orders')).toBe('(1) (9)');
 });
 
-test('IDs pass through the removal and verification, and each is applied once', async () => {
+test('IDs pass through the removal and verification, and each is applied once', {
+  tags: ['exhaustive'],
+}, async () => {
   const site = await startSurvivors(`${orders}; CREATE TABLE notes (id int PRIMARY KEY)`);
   site.onlyOn('n2', 'INSERT INTO orders VALUES (7); INSERT INTO notes VALUES (1)');
   await site.loseN3('INSERT INTO orders VALUES (1)');

@@ -2,6 +2,8 @@
 # Simulates the HTTP endpoints of an etcd member that need no authentication.
 
 serve_etcd() {
+  # triage.sh --deep starts a copy of the host's data, without TLS.
+  if [[ "${LISTENER} ${URL}" == 'process http://'*/metrics ]]; then reply_metrics; fi
   check_tls "${CACERT}" "${CERT}" || fail_with "${TLS_STATUS}" "${TLS_ERROR}"
   cluster_of "${AT}"
   if [[ "${LISTENER}" == peer ]]; then
