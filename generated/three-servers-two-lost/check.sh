@@ -3611,7 +3611,7 @@ jq_decode_records() {
 
 # == summarize-nodes.jq
 
-# Reduces the state of the databases in etcd to the fields that forecast_node needs. The rest must stay out of
+# Reduces the state of the databases in etcd to the fields that the forecast needs. The rest must stay out of
 # the restore plan: Patroni keys can contain passwords, and other people may review the plan.
 jq_summarize_nodes() {
   jq '
@@ -3621,7 +3621,7 @@ jq_summarize_nodes() {
     def unique_names: unique_by(natural_key);
 
     .patroni as $keys
-    | {$writtenAt, nodes: [.instances | group_by(.scope | natural_key)[] | .[0].scope as $scope
+    | {$writtenAt, incident, nodes: [.instances | group_by(.scope | natural_key)[] | .[0].scope as $scope
       | {$scope, instances: map({id, host}), leader: $keys["\($scope)/leader"],
         isPaused: ($keys["\($scope)/config"].pause == true)}]}' "$@"
 }
@@ -3963,15 +3963,16 @@ jq_plan_restore() {
 jq_format_effects() {
   jq '
     def in_order_by(key): to_entries | group_by(.value | key) | sort_by(.[0].key) | map(map(.value));
-    # Joins a list of names for one table row, and shortens a list of more than three.
+    # Joins a list of names for one table row, and shortens a list of more than eight. The line "Cannot be undone" names
+    # everything that is destroyed, however long that list is.
     def abridge: if length == 1 then first
-      elif length > 3 then "each of \(.[:2] | join(", ")) and \(length - 2) more" else "each of \(join(", "))" end;
+      elif length > 8 then "each of \(.[:2] | join(", ")) and \(length - 2) more" else "each of \(join(", "))" end;
 
     [inputs | capture("^(?<subject>[^ ]+) [^ ]+ (?<outcome>.*)")] | in_order_by(.) | map(first) | [in_order_by(.subject)[][]]
     | if $all or length <= 14 then .
       else in_order_by(.outcome) | map({subject: (map(.subject) | abridge), outcome: .[0].outcome}) end
-    | (map(.subject | length) | max) as $width
-    | .[] | "  \(.subject)\(" " * ($width + 2 - (.subject | length)))\(.outcome)"' "$@"
+    | ([0, (.[].subject | length | select(. <= 24))] | max) as $width
+    | .[] | "  \(.subject)\(" " * ([$width - (.subject | length), 0] | max + 2))\(.outcome)"' "$@"
 }
 
 # ==== 5. State ========================================================================================================
@@ -5203,21 +5204,23 @@ stop_heartbeat() {
   wait_for_killed_processes "${HEARTBEAT_PID}"
 }
 
-# Prints "Still working" after every 15 s of silence. Reads events from standard input: `output` resets the timer, and
-# `question PID` pauses the notices during a prompt. If the SSH session drops during a prompt, this kills the prompting
-# process, so that the script releases its lock.
+# Prints "Still working" after every 15 s of silence. Reads events from standard input: `output` resets the timer,
+# `step TITLE` names a step that is not on the screen, and `question PID` pauses the notices during a prompt. If the SSH
+# session drops during a prompt, this kills the prompting process, so that the script releases its lock.
 print_still_working_notices() {
-  local event last='output' silent=0 status
+  local event last='output' step='' silent=0 status
   while kill -0 "$$"; do
     status=0
     read -rt 15 event || status=$?
-    if ((status == 0)); then
+    if ((status == 0)) && [[ "${event}" == 'step '* ]]; then
+      step=": ${event#step }"
+    elif ((status == 0)); then
       last="${event}" silent=0
     elif ((status <= 128)); then
       break # the script has exited
     elif [[ "${last}" == 'output' ]] && kill -0 "$$"; then
       silent=$((silent + 15))
-      print_line "Still working (${silent} s)"
+      print_line "Still working (${silent} s)${step}"
     elif [[ "${last}" == 'question '* ]] && has_session_dropped; then
       kill "${last#question }" || true
     fi

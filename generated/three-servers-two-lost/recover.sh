@@ -6,7 +6,8 @@ awk '/\r$/ { exit } /^main "\$@"$/ { whole = 1 } END { exit !whole }' "$0" || # 
 # Cluster acme. Run as root on any host, starting with host-1, the recovery host.
 # It dry-runs this host's next script, shows the effects, applies that script once you confirm, and says where to
 # continue.
-# Before each kind of work, such as promotion or row repair, it names the part of the review documents to read.
+# Before each script, it names the part of the review documents to read, such as Promotion. On a terminal, the routine
+# steps go only to the log, unless you add --verbose.
 # Its only direct change is to save your decisions about lost hosts (etcdctl put plan-recovery/incident), which it logs.
 # It runs in strict mode (set -euo pipefail, at the end of this file).
 #
@@ -26,10 +27,11 @@ awk '/\r$/ { exit } /^main "\$@"$/ { whole = 1 } END { exit !whole }' "$0" || # 
 #   --yes   apply without asking
 #   --status   say what is done, what is left and what is next; check the databases once every host is back
 #   --json   like --status, and print the result as JSON
-#   --verbose   also print every command
+#   --verbose   also print every step and command
 #   --wait-factor FACTOR   multiply every time limit, for a slow disk or network
 #   --incident N   act only on recovery number N
 #   --recovery-host HOST   the server that restores quorum, if this script cannot find that out
+#   --session DIRECTORY   for remote.sh: where its consent and the result are kept
 #
 # Restoring quorum:
 #   --fenced HOST,HOST   confirm that these servers are off, and will stay off until phase 4 has finished
@@ -93,6 +95,7 @@ awk '/\r$/ { exit } /^main "\$@"$/ { whole = 1 } END { exit !whole }' "$0" || # 
 #   ---- observe      how this host and the cluster are read
 #   ---- decisions    which lost hosts the operator has decided to replace or retire
 #   ---- ask          the questions on a terminal
+#   ---- session      how remote.sh gets one confirmation for the whole recovery, and the result of each run
 #   ---- set-up       how a new server gets its backups and monitoring
 #   ---- report       the summary, and where to continue
 #   ---- status       the output of --status
@@ -163,6 +166,7 @@ readonly -A OPTION_SYNTAX=(
   ['--wait-factor']='FACTOR'
   ['--incident']='N'
   ['--recovery-host']='HOST'
+  ['--session']='DIRECTORY'
   ['--fenced']='HOST,HOST'
   ['--from']='FILE'
   ['--identity']='FILE'
@@ -244,7 +248,9 @@ main() {
   choose_recovery_host_and_scripts
   open_summary_file
   forget_cluster_state
-  if [[ ! -f "${CALLER_DIR}/recover.sh" ]]; then info "To paste the commands that follow, first run: cd ${PWD@Q}"; fi
+  if [[ ! -f "${CALLER_DIR}/recover.sh" ]] && ! is_in_session; then
+    info "To paste the commands that follow, first run: cd ${PWD@Q}"
+  fi
   trap 'finish_after_interrupt 130' INT
   trap 'finish_after_interrupt 143' TERM
   require_valid_plan_options
@@ -252,7 +258,9 @@ main() {
   REQUESTS=$(list_given_options --replace --retire --reattach --join --database --compare --approve --accept --promote --rebuild)
   observe_cluster
   if may_control_plane_be_starting && wait_for_local_control_plane; then observe_cluster; fi
+  send_session_to_recovery_host
   load_saved_host_decisions
+  load_decisions_from_before_second_loss
   if is_status_only; then PLAN_GUIDED='status'; elif is_interactive; then ask_about_incident; fi
   cache_piped_private_key
   require_valid_host_options
@@ -834,8 +842,12 @@ confirm_script() {
   # A removal or a promotion is applied without a prompt if its effects are already confirmed. That happens when:
   #   - several hosts are removed, because the prompt for the first removal has named them all
   #   - another host has made the promotion, so the promote script only has to clean up
-  if ! is_one_of "${role}" remove promote || has_unconfirmed_effects "${role}"; then
-    if is_one_of "${role}" prepare remove; then show_equivalent_command "${TYPED_OPTIONS[@]}"; fi
+  if must_confirm_whole_recovery "${role}"; then
+    confirm_whole_recovery "${script}" "${role}"
+  elif is_covered_by_consent "${role}"; then
+    debug "The effects of ${script} were confirmed with the whole recovery"
+  elif ! is_one_of "${role}" remove promote || has_unconfirmed_effects "${role}"; then
+    if is_one_of "${role}" prepare remove && ! is_in_session; then show_equivalent_command "${TYPED_OPTIONS[@]}"; fi
     show_effects false
     if ! is_safe_without_prompt "${role}"; then ask_to_apply "${script}" "${role}"; fi
   fi
@@ -882,11 +894,12 @@ show_effects() {
 # Returns if the operator confirms the script, and exits otherwise. To confirm a removal, the operator has to type the
 # names of the hosts, in any order. That way, a `yes` typed out of habit cannot drop a database node.
 ask_to_apply() {
-  local script="$1" role="$2"
-  local hosts question typed
+  local script="$1" role="$2" question="${3:-}"
+  local hosts typed stopping='Stopping is safe'
   hosts=$(read_reports removal .hosts)
-  question=$(get_confirmation_question "${role}" "${hosts}")
-  echo 'Type show to see every node and command, or no to stop here. Stopping is safe.' >&3
+  if [[ -z "${question}" ]]; then question=$(get_confirmation_question "${role}" "${hosts}"); fi
+  if is_restoring_etcd; then stopping="Postgres on ${HOST} may stay down until quorum is restored"; fi
+  echo "Type show to see every node and command, or no to stop here. ${stopping}." >&3
   while read -rt 3600 -p "${question}? Type ${hosts:-yes}: " typed; do
     if has_same_items "${typed}" "${hosts:-yes}"; then
       return
@@ -907,13 +920,21 @@ ask_to_apply() {
 
 get_confirmation_question() {
   local role="$1" hosts="$2"
+  local effects
   case "${role}" in
     prepare | restore | rewrite | start) echo "Restore quorum on ${HOST}" ;;
     remove)
       if [[ "${hosts}" == *,* ]]; then hosts="${hosts%,*} and ${hosts##*,}"; fi
       if [[ -n "${hosts}" ]]; then echo "Remove ${hosts//,/, }"; else echo 'Continue the removal'; fi
       ;;
-    promote) echo 'Bring these database instances back' ;;
+    promote)
+      effects=$(read_reports effect .effect)
+      case "${effects}" in
+        *promotes:*) echo 'Promote, and give up any commits that only the other instances have' ;;
+        *promotes-most-advanced*) echo 'Promote the most advanced instances' ;;
+        *) echo 'Bring these database instances back' ;;
+      esac
+      ;;
     re-add) echo 'Update the databases' ;;
     verify) echo 'Verify the cluster' ;;
     decision) echo 'Save this decision' ;;
@@ -1247,6 +1268,23 @@ load_saved_host_decisions() {
   drop_outdated_host_decisions
 }
 
+# Loads the decisions of an unfinished recovery whose cluster has lost quorum again, because that is still one incident.
+# etcd accepts no login without quorum, so check.sh reads them from a copy of the data. If it cannot, every host is
+# expected to return, which loses nothing.
+load_decisions_from_before_second_loss() {
+  local directory state plan record
+  if [[ "${HOST}" != "${RECOVERY_HOST}" || -n "${OPTIONS[--from]:-}${OPTIONS[--plan]:-}" ]]; then return 0; fi
+  if is_cluster_up || is_restoring_etcd; then return 0; fi
+  directory=$(get_current_recovery_dir "${DATA_DIR_OF["${HOST}"]}/plan-recovery")
+  state=$(get_recovery_state "${directory:-/nonexistent}")
+  if ! is_one_of "${state}" started rejoined quorum-intact; then return 0; fi
+  # Rarely: quorum is lost again
+  plan=$(PLAN_GUIDED='' bash check.sh --json --host "${HOST}" </dev/null 2>/dev/null) || has_exit_status 3 || return 0
+  record=$(jq -r 'select(.source == "own").facts.databases.incident | values' <<<"${plan}")
+  load_lost_host_decisions "${record}"
+  drop_outdated_host_decisions
+}
+
 # Forgets, in memory only, the decision to replace or retire any host that has come back or been removed.
 drop_outdated_host_decisions() {
   local host
@@ -1391,10 +1429,13 @@ run() {
 # ---- ask: these functions ask the operator for the facts that a script cannot observe.
 
 # Succeeds if recover.sh should ask the operator what has happened to the lost hosts. That needs a terminal. The
-# questions are skipped for --status, and when an option or a saved restore plan already has the answers.
+# questions are skipped for --status, when an option or a saved restore plan already has the answers, and when the run
+# only goes on with a recovery that the operator has just seen.
 will_ask_about_hosts() {
   local given
-  given=$(list_given_options --fenced --replace --retire --return --reattach --join --status --plan) || abort
+  given=$(list_given_options --replace --retire --return --reattach --join --status --plan) || abort
+  if ! is_in_session; then given+="${OPTIONS[--fenced]:-}"; fi # remote.sh fences servers before any question
+  if is_cluster_up && { has_consent || [[ -n "${OPTIONS[--promote]:-}" ]]; }; then return 1; fi
   is_interactive && [[ -z "${given}" ]]
 }
 
@@ -1480,6 +1521,84 @@ ask_about_fencing() {
   fi
 }
 
+# ---- session: these functions serve remote.sh, which runs this script on one host after another.
+#
+# The directory that --session names has two files. `consent` lists the effects that the operator has confirmed for the
+# whole recovery, as patterns for "SUBJECT EFFECT". `result.json` tells remote.sh how this run has ended.
+
+is_in_session() { [[ -n "${OPTIONS[--session]:-}" ]]; }
+
+has_consent() { is_in_session && [[ -s "${OPTIONS[--session]}/consent" ]]; }
+
+# Succeeds if the operator has yet to see the whole recovery. Only the recovery host knows all of it. Restoring quorum
+# begins a recovery, so no earlier consent counts for that.
+must_confirm_whole_recovery() {
+  local role="$1"
+  is_in_session && is_interactive && [[ "${HOST}" == "${RECOVERY_HOST}" ]] || return
+  is_restore_phase "${role}" || ! has_consent
+}
+
+# Shows the effects of the next script together with those of all later ones, and saves the operator's consent to them.
+confirm_whole_recovery() {
+  local script="$1" role="$2"
+  local records="${RECORDS:-null}" reports screen
+  if [[ "${role}" == 'prepare' ]]; then
+    records=$(jq -c '{instances: [.facts.databases.nodes[]? | {scope} + .instances[]]}' /dev/fd/7)
+  fi
+  reports=$(list_reports detail && list_reports effect && list_reports irreversible)
+  screen=$(get_state | jq_forecast_recovery -c --argjson restarts_together false \
+    --slurpfile records /dev/fd/4 --slurpfile reports /dev/fd/5 4<<<"${records}" 5<<<"${reports}")
+  remember_summary_position
+  printf '%s\n' "${screen}" >&8
+  show_effects false
+  ask_to_apply "${script}" "${role}" 'Recover the cluster in this way'
+  read_reports effect '"\(.subject) \(.effect)", .covers[]?' >"${OPTIONS[--session]}/consent"
+}
+
+# Succeeds if the consent covers every effect that the last dry run has found.
+is_covered_by_consent() {
+  local role="$1"
+  local effects effect pattern
+  local -a patterns
+  if ! has_consent || is_restore_phase "${role}"; then return 1; fi
+  mapfile -t patterns <"${OPTIONS[--session]}/consent" || abort
+  effects=$(read_reports effect '"\(.subject) \(.effect)"') || abort
+  if [[ -z "${effects}" ]]; then return 0; fi
+  while read -r effect; do
+    for pattern in "${patterns[@]}"; do
+      # shellcheck disable=SC2053  # it is a pattern
+      if [[ "${effect}" == ${pattern} ]]; then continue 2; fi
+    done
+    return 1
+  done <<<"${effects}"
+}
+
+# Ends the first run of a session unless this is the recovery host, because the operator's options are meant for that.
+send_session_to_recovery_host() {
+  if is_in_session && [[ "${HOST}" != "${RECOVERY_HOST}" && -z "${OPTIONS['--recovery-host']:-}" ]]; then
+    hand_over_to_session "${RECOVERY_HOST}" recover.sh ''
+  fi
+}
+
+# Ends the run, and has remote.sh continue on the given host, with the given options.
+hand_over_to_session() {
+  local host="$1" script="$2" options="$3"
+  if must_confirm_whole_recovery ''; then
+    remember_summary_position
+    confirm_whole_recovery 'The rest of the recovery' ''
+  fi
+  NEXT_OPTIONS="${options}$(get_moved_option "${host}")"
+  finish 0 elsewhere "Next: on ${host}, run: bash recover.sh${NEXT_OPTIONS}" "${script}" "${host}"
+}
+
+# Saves the result of this run for remote.sh. `next_options` is null unless remote.sh may go on without the operator.
+save_session_result() {
+  local result="$1" session="${OPTIONS[--session]}"
+  jq -c --rawfile consent "${session}/consent" --arg options "${NEXT_OPTIONS-none}" \
+    '. + {$consent, next_options: (if $options == "none" then null else $options end)}' \
+    <<<"${result}" >"${session}/result.json"
+}
+
 # ---- set-up: these functions give a new server the backups and monitoring that the old one had.
 
 # Sets SERVERS_TO_SET_UP to the servers that lack their backup and monitoring timers. The argument lists the state of
@@ -1532,6 +1651,10 @@ continue_on_other_host() {
   read -r script role host subject _ <<<"${row}"
   machine="${ADDRESSES_OF["${host}"]%% *}"
   if [[ "${role}" == 'client-join' ]]; then options=" --join ${subject}"; fi
+  # Only the operator can decide that this very host is to be removed.
+  if is_in_session && ! is_status_only && [[ "${role} ${subject}" != "remove ${HOST}" ]]; then
+    hand_over_to_session "${host}" "${script}" "${options}"
+  fi
   if [[ "${host}" == "${HOST}" ]]; then finish_with_next_step_here "${script}" "${options}"; fi
   if [[ -n "${CREDENTIAL_DAMAGE}" && "${role} ${subject}" == "remove ${HOST}" ]]; then
     require_intact_ca_certificate "${DATA_DIR_OF["${HOST}"]}"
@@ -1785,10 +1908,14 @@ report_old_cluster() {
 }
 
 finish_after_interrupt() {
-  local status="$1"
+  local status="$1" role
   trap - INT TERM # a second signal exits at once, without the rest of the summary
   trap - ERR
   set +e # within a trap, a bare `return` has the status of the interrupted command
+  read -r _ role _ <<<"${ROW:-}"
+  if is_restore_phase "${role}" && is_in_summary applying; then
+    warn "Postgres on ${HOST} may stay down until phase 4 has finished"
+  fi
   finish "${status}" stopped 'Interrupted. To continue, run the same command again.'
 }
 
@@ -1809,17 +1936,19 @@ finish() {
   if ((status > 128)); then NODES='[]'; else observe_nodes_for_table; fi
   remind_to_set_up_new_machine
   ending=$(format_json_object status="${status}" state="${state}" text="${text}" plan="${CLUSTER}-${RECOVERY_HOST}" \
-    script="${next_script}" host="${next_host}" address="${ADDRESSES_OF["${next_host}"]%% *}")
+    script="${next_script}" host="${next_host}" address="${ADDRESSES_OF["${next_host}"]%% *}" \
+    is_brief="${NEXT_OPTIONS+yes}")
   printf -v finished '%s\n' "${FINISHED[@]}"
   printf -v completed '%s\n' "${COMPLETED_STEPS[@]}"
   conclusion=$(get_state | jq_conclude -r --argjson ending "${ending}" --argjson left "${LEFT}" \
     --arg finished "${finished}" --arg completed "${completed}" --rawfile reports /dev/fd/8)
-  echo >&3 || true
+  if [[ ! -v NEXT_OPTIONS ]]; then echo >&3 || true; fi
   {
     read -r status && read -r result
     while IFS= read -r line; do info "${line}"; done
   } <<<"${conclusion}"
   if [[ -n "${OPTIONS[--json]:-}" ]]; then jq . <<<"${result}"; fi
+  if is_in_session; then save_session_result "${result}"; fi
   exit "${status}"
 }
 
@@ -3365,308 +3494,6 @@ require_machine_up() {
 
 # ==== 5. State ========================================================================================================
 
-# == decisions.sh
-# Remembers which hosts the operator has declared permanently lost.
-#
-# Problem: no script can tell whether a machine that does not answer will come back. Only the operator knows, and should
-# have to say so only once.
-# Rule: the map LOST_HOST_ACTION_OF has `replace` or `retire` for each permanently lost host.
-# - Every other host is expected to return.
-# - A command-line option, or an answer at a prompt, changes the decision only for the hosts that it names.
-# - A decision is deleted when its host is back or has been removed, or when the recovery ends.
-# - Promotions do not wait for a permanently lost host, even with --yes. But a saved decision never confirms a removal.
-# The map is saved in the etcd key plan-recovery/incident, or in RUN_DIR/fates while this host is still restoring etcd.
-
-# Loads the operator's decisions to replace or retire lost hosts into LOST_HOST_ACTION_OF. The argument is the value of
-# the etcd key plan-recovery/incident. A caller that cannot read the key must stop, because an empty argument would be
-# taken as "no decisions".
-load_lost_host_decisions() {
-  local record="$1"
-  local entry entries=''
-  declare -gA LOST_HOST_ACTION_OF=()
-  if is_restoring_etcd; then
-    if has_recovery_file fates; then entries=$(<"${RUN_DIR}/fates"); fi
-  elif [[ "${record}" == open* ]]; then
-    entries="${record#open}"
-  fi
-  for entry in ${entries}; do LOST_HOST_ACTION_OF["${entry%=*}"]="${entry#*=}"; done
-}
-
-save_lost_host_decisions() {
-  local entries
-  entries=$(format_lost_host_decisions)
-  # The event names the user, because recover.sh also saves decisions, and logs no `start` event that would.
-  record_event decisions hosts="${entries}" user="${SUDO_USER:-root}"
-  if is_restoring_etcd; then
-    run write_file "${RUN_DIR}/fates" <<<"${entries}"
-  else
-    # When: etcd has been restored
-    save_lost_host_decisions_to_etcd
-  fi
-}
-
-save_lost_host_decisions_to_etcd() {
-  local entries
-  entries=$(format_lost_host_decisions)
-  save_recovery_status_to_etcd "open${entries:+ ${entries}}"
-}
-
-# Prints HOST=replace or HOST=retire for each host that the operator has declared permanently lost, in inventory order.
-format_lost_host_decisions() {
-  local host entries=''
-  for host in "${HOSTS[@]}"; do
-    if [[ -n "${LOST_HOST_ACTION_OF["${host}"]:-}" ]]; then entries+="${entries:+ }${host}=${LOST_HOST_ACTION_OF["${host}"]}"; fi
-  done
-  echo "${entries}"
-}
-
-# Adds the permanently lost hosts from the command line to LOST_HOST_ACTION_OF. --retire lists hosts to retire. --also
-# lists further hosts to replace, but does not override an earlier decision to retire a host.
-add_lost_hosts_from_options() {
-  local host lost="${OPTIONS[--also]:-}" retired="${OPTIONS[--retire]:-}"
-  for host in ${lost//,/ }; do LOST_HOST_ACTION_OF["${host}"]="${LOST_HOST_ACTION_OF["${host}"]:-replace}"; done
-  for host in ${retired//,/ }; do LOST_HOST_ACTION_OF["${host}"]='retire'; done
-  unset 'LOST_HOST_ACTION_OF[${HOST}]'
-}
-
-# Forgets the operator's decision to replace or retire a host. The decision no longer applies once the host has come
-# back after all, or once its replacement has joined.
-forget_lost_host_decision() {
-  local host="$1"
-  local record=''
-  if ! is_restoring_etcd; then record=$(get_recovery_status_from_etcd); fi
-  load_lost_host_decisions "${record}"
-  if [[ -z "${LOST_HOST_ACTION_OF["${host}"]:-}" ]]; then return 0; fi
-  unset 'LOST_HOST_ACTION_OF[${host}]'
-  # Rarely: the operator had decided to replace or retire the host
-  save_lost_host_decisions
-}
-
-# Succeeds if this is the recovery host and it is still restoring etcd: phase 1 has begun, and phase 4 has not finished.
-is_restoring_etcd() {
-  [[ "${HOST}" == "${RECOVERY_HOST}" ]] && is_recovery_in_state begun restored started && ! has_finished_phase_4
-}
-
-# ==== 4. Service ======================================================================================================
-
-# == swarm/service.sh
-
-# Prints `stopped` if another host's Control Plane is known to be stopped: its Swarm node is ready, and its service is
-# scaled to 0. Otherwise prints what was found, or `silent` if the service cannot be read.
-probe_remote_control_plane() {
-  local host="$1"
-  local replicas node_state
-  if ! replicas=$(probe_replicas "${SERVICE_OF["${host}"]}"); then
-    echo silent
-  elif [[ "${replicas}" != 0 ]]; then
-    echo "its replica count is ${replicas}"
-  elif node_state=$(probe_service_node_state "${SERVICE_OF["${host}"]}") && [[ "${node_state}" == 'ready' ]]; then
-    echo stopped
-  else
-    echo "its node is ${node_state:-silent}"
-  fi
-}
-
-# == zones.sh
-# Groups hosts by zone, so that the operator answers one question for each lost zone. The zones are read from plan.json
-# at run time, so that renaming a zone does not change any reviewed script.
-
-# Groups hosts by zone for a prompt, and prints a line NAME HOST... for each group. NAME is the zone that the hosts
-# share. Any other host is a group by itself, and NAME is that host. Zones and hosts never have the same name. If
-# plan.json is missing, every host is a group by itself.
-group_hosts_by_zone() {
-  local hosts="$1"
-  local plan="${SELF%/*}/plan.json"
-  if [[ ! -f "${plan}" ]]; then plan='/dev/null'; fi
-  jq_group_by_zone -rn --arg hosts "${hosts}" "${plan}"
-}
-
-# == group-by-zone.jq
-
-# Groups the space-separated $hosts by zone, for group_hosts_by_zone. Reads the zones from plan.json, if that
-# exists. The groups are ordered by the position of their first host in $hosts.
-jq_group_by_zone() {
-  jq '
-    ([inputs.cluster.hosts[] | {(.id): .zone}] | add) as $zone_of
-    | $hosts / " " | to_entries | group_by($zone_of[.value] // .value) | sort_by(.[0].key)[] | map(.value)
-    | [if length > 1 then $zone_of[first] else first end] + . | join(" ")' "$@"
-}
-
-# ==== 20. Questions for the operator ==================================================================================
-
-# == zones.sh
-# Asks one question about all lost hosts of a zone. The answer is a decision for the whole zone, optionally followed by
-# exceptions, as in `return host-2=replace`.
-
-# Asks what will happen to the lost hosts of a zone, until the answer is valid. Prints HOST=DECISION for each host.
-ask_about_lost_zone() {
-  local zone="$1" hosts="$2" reattachable="$3"
-  local default typed decisions
-  default=$(format_zone_decisions "${hosts}")
-  while true; do
-    typed=$(ask "Zone ${zone} (${hosts// /, })" "${default}")
-    decisions=$(parse_zone_answer "${typed}" "${hosts}" "${reattachable}")
-    if [[ -n "${decisions}" ]]; then break; fi
-    info "Type one of: return, replace, retire. For an exception, add a host of this zone, as in: return ${hosts##* }=replace"
-  done
-  echo "${decisions}"
-}
-
-# Formats the operator's earlier decisions about a zone's lost hosts as a default answer, like `return host-2=replace`.
-format_zone_decisions() {
-  local hosts="$1"
-  local host decision usual="${LOST_HOST_ACTION_OF["${hosts%% *}"]:-return}" exceptions=''
-  for host in ${hosts}; do
-    if [[ "${LOST_HOST_ACTION_OF["${host}"]:-return}" != "${usual}" ]]; then usual='return'; fi
-  done
-  for host in ${hosts}; do
-    decision="${LOST_HOST_ACTION_OF["${host}"]:-return}"
-    if [[ "${decision}" != "${usual}" ]]; then exceptions+=" ${host}=${decision}"; fi
-  done
-  echo "${usual}${exceptions}"
-}
-
-# Parses an answer such as `return host-2=replace`: a decision for the whole zone, and exceptions for single hosts.
-# Prints HOST=DECISION for each host, or nothing if the answer is invalid. If the answer has only exceptions, the other
-# hosts keep their earlier decisions. `reattach` can be chosen only for single hosts, not for the whole zone.
-parse_zone_answer() {
-  local typed="$1" hosts="$2" reattachable="$3"
-  local word host decision usual=''
-  local -a words
-  local -A exception_of=()
-  read -ra words <<<"${typed//,/ }"
-  for word in "${words[@]}"; do
-    host="${word%%=*}" decision="${word#*=}"
-    if [[ -z "${usual}" ]] && is_one_of "${word}" return replace retire; then
-      usual="${word}"
-    elif [[ "${word}" != ?*=* ]] || ! is_listed "${host}" "${hosts}" || [[ -n "${exception_of["${host}"]:-}" ]]; then
-      return 0
-    elif is_one_of "${decision}" return replace retire \
-      || { [[ "${decision}" == 'reattach' ]] && is_listed "${host}" "${reattachable}"; }; then
-      exception_of["${host}"]="${decision}"
-    else
-      return 0
-    fi
-  done
-  for host in ${hosts}; do
-    echo "${host}=${exception_of["${host}"]:-${usual:-${LOST_HOST_ACTION_OF["${host}"]:-return}}}"
-  done
-}
-
-# == answers.sh
-# An answer to a prompt sets the equivalent command-line option, for this run only. ANSWERS lists the options that were
-# set in this way.
-
-# Sets the option that corresponds to the operator's answer, and notes it in ANSWERS.
-record_answer() {
-  local flag="$1" value="$2"
-  set_option "${flag}" "${value}"
-  ANSWERS["${flag}"]+="${ANSWERS["${flag}"]:+,}${value}"
-}
-
-# Prints a command that would repeat this run without the prompts. It has the operator's arguments, and an option for
-# each answer.
-show_equivalent_command() {
-  local words=("$@")
-  local flag command
-  for flag in --fenced --no-partition --hold-promotions --from --identity --replace --retire --return --reattach; do
-    if is_one_of "${flag}" "${!ANSWERS[@]}"; then words+=("${flag}" ${ANSWERS["${flag}"]:+"${ANSWERS["${flag}"]}"}); fi
-  done
-  if ((${#words[@]} == $#)); then return 0; fi
-  command=$(quote_words "${words[@]}")
-  info "Equivalent command: bash recover.sh ${command}"
-}
-
-# Prints the arguments, quoted for the shell where necessary. Unlike printf %q, this does not escape commas, so lists of
-# hosts stay readable.
-quote_words() {
-  local word
-  for word in "$@"; do
-    if [[ "${word}" =~ ^[A-Za-z0-9_./,:=-]+$ ]]; then printf '%s\n' "${word}"; else printf '%s\n' "${word@Q}"; fi
-  done | paste -sd ' '
-}
-
-# ==== 7. Archives =====================================================================================================
-# Opens and verifies backups, which may be encrypted, compressed or on a share that hangs. A backup is used only once
-# it is known to be complete and to belong to this cluster.
-
-# == encoding.sh
-# An archive may be encrypted, compressed, or both in either order. The format is detected from the content rather than
-# the file name, because files get renamed in transit.
-
-read_age_private_key() {
-  local identity="$1"
-  if [[ "${identity}" == '-' && -t 0 ]]; then
-    ask_for_secret 'Paste the age private key' AGE-
-  elif [[ "${identity}" == '-' ]] || [[ -r "${identity}" && ! -d "${identity}" ]]; then
-    cat -- "${identity}"
-  else
-    die 64 "key file ${identity} not found" \
-      'correct the path after --identity. sudo does not pass on <(COMMAND), so pipe the key into --identity - instead'
-  fi
-}
-
-# ==== 10. Databases ===================================================================================================
-
-# == drift.sh
-# Reports databases and instances that were created or deleted after the restored etcd data was written. The restored
-# data can be that old if it came from a backup, or from a server that a network partition had cut off. These functions
-# delete nothing.
-
-# Prints SCOPE NAME PORT for each instance that has a patroni.yaml on this host. PORT is that of Patroni's API.
-list_local_instances() {
-  local file
-  list_patroni_configs | while IFS= read -r file; do
-    if [[ -f "${file}" ]]; then
-      awk '{ gsub(/"/, "") } /^[a-z]/ { section = $1; value[$1] = $2 }
-        section == "restapi:" && $1 == "listen:" { port = $2; gsub(/^.*:|[^0-9]/, "", port) }
-        END { print value["scope:"], value["name:"], port }' "${file}" || return
-    fi
-  done
-}
-
-# == swarm/database-instances.sh
-# Finds and queries the Postgres instances of a Swarm cluster.
-
-list_patroni_configs() { printf '%s\n' instances/*/configs/patroni.yaml; }
-
-# ==== 22. The table of nodes ==========================================================================================
-
-# == swarm/patroni.sh
-
-# Sends a GET request to the Patroni of an instance on this host, from within its container. Fails with curl's status,
-# which is 7 if nothing listens there.
-request_local_patroni() {
-  local instance="$1" url="$2"
-  local container
-  container=$(with_timeout 5 'docker' ps --quiet --latest --filter status=running \
-    --filter "label=pgedge.instance.id=${instance}") || return 1
-  if [[ -z "${container}" ]]; then return 7; fi
-  with_timeout 5 'docker' exec "${container}" curl -s --noproxy '*' --max-time 3 "${url}"
-}
-
-# == list-local-nodes.jq
-
-# Reads the lines of describe_local_instance, and prints an array like that of jq_list_nodes. Each node also has
-# `seen_on`, because its instances on other hosts are not known. Its state is `unknown` if its Patroni has not answered.
-jq_list_local_nodes() {
-  jq '
-    # Orders the names of hosts, nodes, instances and databases as people expect, with n2 before n10. In bash, sort -V
-    # does the same.
-    def natural_key: [[strings | scan("[0-9]+|[^0-9]+") | if test("^[0-9]") then tonumber else . end], .];
-    def unique_names: unique_by(natural_key);
-
-    [inputs | capture("^(?<node>[^ ]*) (?<answer>.*)") | .node as $node | [.answer | fromjson? | objects][0]
-      | (if . == null then "unknown" elif .state != "running" then "down"
-        elif .role | IN("primary", "master") then "writable" else "read-only" end) as $state
-      | {$node, $state, primary: (if $state == "writable" then $host else null end),
-        replicas: [select($state == "read-only") | $host], awaited_hosts: [], is_dropped: false, seen_on: $host,
-        waits_for: {"read-only": "etcd", down: "etcd, or its Patroni to be started"}[$state]}]
-    | sort_by(.node | natural_key)' "$@"
-}
-
-# ==== 5. State ========================================================================================================
-
 # == incident.sh
 # The etcd key plan-recovery/incident tells every host how far the recovery has come. It has one of these values:
 #   open HOST=ACTION...               the hosts have not been verified since the restore or the last removal. ACTION is
@@ -3786,6 +3613,324 @@ jq_build_state() {
       }' "$@"
 }
 
+# == forecast-recovery.jq
+
+# Reads the state document, and prints the reports for a screen that has the effects of the whole recovery. $reports has
+# those of the next script, and $records[0] has the database instances, as far as they are known.
+#
+# Once the operator has confirmed that screen, a later script is applied without a question if each of its effects is on
+# the screen, or matches a pattern in the `covers` of a row. Any other effect, such as the deletion of a database, or a
+# host that is not off after all, brings a question of its own.
+jq_forecast_recovery() {
+  jq '
+    # Orders the names of hosts, nodes, instances and databases as people expect, with n2 before n10. In bash, sort -V
+    # does the same.
+    def natural_key: [[strings | scan("[0-9]+|[^0-9]+") | if test("^[0-9]") then tonumber else . end], .];
+    def unique_names: unique_by(natural_key);
+    # Says which of the recovery'\''s scripts have work to do, according to the state document.
+
+    # These are about a script.
+    def is_phase: .role | IN("prepare", "restore", "rewrite", "start");
+
+    # These are about a host. A server is a member while it votes, even if it is down. A client host is one while it is up.
+    def is_member: .membership == "member";
+    def is_registered: .membership | IN("member", "absent");
+    def is_removed: .membership | IN("removed", "retired");
+    def is_named_by($value): IN(.id; ($value // "") / "," | .[]);
+
+    # These are about the whole document.
+    def has_non_voting_server: any(.hosts[]; .is_server and .membership == "absent");
+    def has_no_recovery: .cluster.etcd == "read" and .incident.id == null;
+    def is_healthy_without_recovery: has_no_recovery and (has_non_voting_server | not);
+    # On the recovery host, the dry run of each phase shows whether that phase is done.
+    def may_need_quorum_restored: .run.options["--quorum-intact"] == null
+      and (.host == .recovery_host or .cluster.api != "up" or has_no_recovery);
+
+    # Returns the scripts in order, each with its `index` and with two flags:
+    #   is_needed    this recovery includes the script. On this host, its dry run then shows whether it is done
+    #   is_pending   the cluster shows that the script is not done. That is all that one host can know about another
+    def assess_scripts:
+      . as $state | .run.options as $options | INDEX(.hosts[]; .id) as $hosts
+      | def is_this_host: .id == $state.host;
+        # A replacement machine has the name of a host that the cluster still lists, but not its credentials.
+        def is_replacement: is_this_host and is_registered and $state.machine.credentials != "intact";
+        def is_still_joining: is_this_host and $state.machine.is_join_unfinished;
+
+        # $is_planned is true if the inventory expects this of the host. Decisions and observations take precedence.
+        def returns_with_disk($is_planned): (.decision or is_removed or is_replacement or is_still_joining | not)
+          and ($is_planned or is_this_host or is_named_by($options["--reattach"]));
+        def must_be_removed($is_planned): $is_planned or .decision != null or is_replacement or is_named_by($options["--reattach"]);
+        def joins_as_new_host($is_planned): .decision == null
+          and if $is_planned then is_this_host or .membership != "retired"
+            else is_named_by($options["--join"]) or is_still_joining or (is_this_host and is_removed) end;
+
+        # Verification would take minutes and restart the servers, only to report a held node as broken.
+        def has_every_primary:
+          all($state.databases.held[]; {id: (. / ":")[0]} | is_named_by($options["--skip-verification"]));
+
+        def is_needed: .role as $role
+          | (.is_planned and ($role == "reattach" or $options["--quorum-intact"] == null)) as $is_planned
+          | if is_phase then $state | may_need_quorum_restored else $hosts[.target]
+            | if $role | IN("reattach", "client-restart", "client-swarm") then returns_with_disk($is_planned)
+              elif $role == "remove" then must_be_removed($is_planned)
+              elif $role | IN("join", "client-clear", "client-join") then joins_as_new_host($is_planned)
+              elif $role == "re-add" then $state.databases.lack_instances != "no"
+              elif $role == "verify" then has_every_primary
+              else true end end;
+
+        def is_unverified: $state | (.incident.is_verified | not) or .databases.unrestored != [];
+        def is_pending: .role as $role | is_phase or ($hosts[.target]
+          | if $role == "remove" then (is_removed | not) and (.decision != null or is_replacement or (is_member | not))
+            elif $role == "client-swarm" then $state.run.has_applied and (is_member | not) # it is down until it is started
+            elif $role == "client-clear" then is_member or .is_cleared | not
+            elif $role == "re-add" then $state.databases.lack_instances == "yes"
+            elif $role == "clients" then is_unverified
+            elif $role == "verify" then is_unverified or $state.incident.undecided != []
+            else is_member | not end);
+
+        .scripts | [keys[] as $index | .[$index] | . + {$index, is_needed: is_needed, is_pending: is_pending}];
+
+    # Takes the document, and returns the other hosts that were removed and that a new machine is expected to replace. A host
+    # that the inventory retires has no script for joining.
+    def list_unreplaced_hosts: . as $state | [.scripts[] | select(.role | IN("join", "client-clear")).target] as $replaceable
+      | .hosts[] | select(.membership == "removed" and .id != $state.host and IN(.id; $replaceable[]));
+
+    def names: unique_names | join(", ");
+    def field: unique_names | join(",");
+    def row($subject; $effect; $text; $covers): {kind: "effect", $subject, $effect, $text, $covers};
+
+    . as $state | assess_scripts as $scripts | $records[0] as $records
+    | def awaits(roles): .id as $id | any($scripts[]; .target == $id and (.role | IN(roles)) and .is_needed and .is_pending);
+      def can_join: .id as $id | .decision != "retire" and any($scripts[]; .target == $id and (.role | IN("join", "client-clear")));
+      def is_reattached: is_named_by($state.run.options["--reattach"]);
+
+      [.hosts[] | select(awaits("remove") and (is_reattached | not))] as $removals | ($removals | map(.id)) as $lost
+    | ($removals + [.hosts[] | select(.membership == "removed")] | map(select(can_join).id)) as $newcomers
+    | [.hosts[] | select(awaits("reattach") or is_reattached).id] as $returning
+    | ($records.instances // [] | group_by(.scope | natural_key) | map(map(.host) as $hosts
+      | {scope: .[0].scope, $hosts, lost: ($hosts - ($hosts - $lost)), kept: ($hosts - $lost)})) as $nodes
+    | ($nodes | map(select(.lost != []))) as $victims
+    | ([$victims[].scope | split(":")[0]] + [$records.removed // {} | to_entries[] | select(.value.hosts[$newcomers[]]).key]
+      | unique_names) as $updated
+
+    | def etcd_rows: select(any($reports[]; .effect == "server-is-lost"))
+        | row("etcd"; "lacks-changes"; "lacks any change that only the lost servers had"; []);
+
+      def host_rows:
+        ($removals[] | select(can_join | not) | row(.id; "retired"; "must stay off, and is removed for good, without a replacement"; [])),
+        ($removals[] | select(can_join) | row(.id; "replaced"; "must stay off, and is removed for good"; [])),
+        ($newcomers[] | row(.; "joins"; "joins as a new machine, which takes the place of the old one everywhere";
+          ["\(.) \("cleared", "joins-swarm:\($state.recovery_host)", "replaces-node", "ready-for-copies", "set-up")",
+            "databases uninterrupted"])),
+        ($returning[] | row(.; "rejoins"; "then rejoins with its databases. Its old etcd data is set aside"; ["* keeps-instance:\(.)"])),
+        row("hosts"; "restart"; "restart their Control Plane where needed, \(if $restarts_together
+          then "the servers all at once, so the API is down" else "one server at a time" end). Postgres keeps running";
+          ["* restarts", "* restarts-last", "* started"]);
+
+      def node_rows: $victims[]
+        | if .kept == [] then row(.scope; "dropped:\(.lost | field)"; "is DROPPED, with any rows not yet replicated from \(.lost | names)"; [])
+          else row(.scope; "shrinks:\(.lost | field):\(.kept | field)";
+            "loses its instance on \(.lost | names), with any commits that only that has, and keeps running on \(.kept | names)";
+            ["\(.scope) promotes:*:\(.lost | field)"]) end;
+
+      def database_rows:
+        ($updated[] | row(.; "updated"; "is updated, which restarts Postgres where a setting needs it, as after an upgrade of the Control Plane";
+          ["\(.) compared", "\(.):* kept:*"])),
+        ($updated[] | select($newcomers != [])
+          | row(.; "re-added"; "gets copies of its instances on the new machines, and new etcd passwords. If that update stalls, its primaries step down";
+            ["\(.) \("re-added:*", "new-passwords", "new-members", "backed-up")", "\(.):* \("copied:*", "closed", "completed")"])),
+        (select($nodes == [] or any($nodes[]; .hosts[1]))
+          | row("replicas"; "promoted"; "take over where a primary is missing, unless an absent instance may have newer commits. One that returns with commits of its own is set aside";
+            ["* promotes-most-advanced", "* resumes-replication", "* replica-rejoins:*"])),
+        row("databases"; "verified"; "are verified. No row changes unless you confirm a plan for it"; []);
+
+      def irreversible_effects:
+        ($reports | map(select(.kind == "irreversible"))[-1].text | values | select(. != "") | rtrimstr(".")),
+        (select($returning != []) | "rejoining, after which there is no rollback"),
+        (select($lost != [] and all($reports[]; .effect | IN("replaced", "retired") | not))
+          | "removing \($lost | names)",
+            ($victims | select(. != []) | "dropping \(map("\(if .kept == [] then "" else "the instance of " end)\(.scope) on \(.lost | names)") | join(", "))"));
+
+      # The restore plan calls a removal a later decision, which it is not on this screen.
+      [$reports[] | select(.kind == "effect" and (.effect | IN("server-is-lost", "client-is-lost", "is-lost", "given-up") | not))] as $own
+    | def place: .subject | if . == "etcd" then [0] elif IN($state.hosts[].id) then [1, natural_key] elif IN("hosts", "Swarm") then [2]
+        elif IN("replicas", "databases") then [4] else [3, natural_key] end;
+      # A row that the next script has reported too keeps that wording, so that the table shows it once.
+      def keep_wording: . as $row | . + first(($own[] | select(.subject == $row.subject and .effect == $row.effect) | {text}), {});
+
+      ($reports[] | select(.kind == "detail")),
+      ($own + [etcd_rows, host_rows, node_rows, database_rows | keep_wording] | sort_by(place)[]),
+      {kind: "irreversible", text: ([irreversible_effects] | if . == [] then "" else join("; ") + "." end)},
+      (select($lost != []) | {kind: "removal", hosts: ($lost | join(","))})' "$@"
+}
+
+# ==== 20. Questions for the operator ==================================================================================
+
+# == format-effects.jq
+
+# Formats the effects of a script as a table for the confirmation prompt. Each input line has a subject
+# (such as a host or a database node), the kind of effect, and its description. A table of more than 14 rows
+# is shortened by merging rows with the same description. $all turns that off.
+jq_format_effects() {
+  jq '
+    def in_order_by(key): to_entries | group_by(.value | key) | sort_by(.[0].key) | map(map(.value));
+    # Joins a list of names for one table row, and shortens a list of more than eight. The line "Cannot be undone" names
+    # everything that is destroyed, however long that list is.
+    def abridge: if length == 1 then first
+      elif length > 8 then "each of \(.[:2] | join(", ")) and \(length - 2) more" else "each of \(join(", "))" end;
+
+    [inputs | capture("^(?<subject>[^ ]+) [^ ]+ (?<outcome>.*)")] | in_order_by(.) | map(first) | [in_order_by(.subject)[][]]
+    | if $all or length <= 14 then .
+      else in_order_by(.outcome) | map({subject: (map(.subject) | abridge), outcome: .[0].outcome}) end
+    | ([0, (.[].subject | length | select(. <= 24))] | max) as $width
+    | .[] | "  \(.subject)\(" " * ([$width - (.subject | length), 0] | max + 2))\(.outcome)"' "$@"
+}
+
+# ==== 5. State ========================================================================================================
+
+# == decisions.sh
+# Remembers which hosts the operator has declared permanently lost.
+#
+# Problem: no script can tell whether a machine that does not answer will come back. Only the operator knows, and should
+# have to say so only once.
+# Rule: the map LOST_HOST_ACTION_OF has `replace` or `retire` for each permanently lost host.
+# - Every other host is expected to return.
+# - A command-line option, or an answer at a prompt, changes the decision only for the hosts that it names.
+# - A decision is deleted when its host is back or has been removed, or when the recovery ends.
+# - Promotions do not wait for a permanently lost host, even with --yes. But a saved decision never confirms a removal.
+# The map is saved in the etcd key plan-recovery/incident, or in RUN_DIR/fates while this host is still restoring etcd.
+
+# Loads the operator's decisions to replace or retire lost hosts into LOST_HOST_ACTION_OF. The argument is the value of
+# the etcd key plan-recovery/incident. A caller that cannot read the key must stop, because an empty argument would be
+# taken as "no decisions".
+load_lost_host_decisions() {
+  local record="$1"
+  local entry entries=''
+  declare -gA LOST_HOST_ACTION_OF=()
+  if is_restoring_etcd; then
+    if has_recovery_file fates; then entries=$(<"${RUN_DIR}/fates"); fi
+  elif [[ "${record}" == open* ]]; then
+    entries="${record#open}"
+  fi
+  for entry in ${entries}; do LOST_HOST_ACTION_OF["${entry%=*}"]="${entry#*=}"; done
+}
+
+save_lost_host_decisions() {
+  local entries
+  entries=$(format_lost_host_decisions)
+  # The event names the user, because recover.sh also saves decisions, and logs no `start` event that would.
+  record_event decisions hosts="${entries}" user="${SUDO_USER:-root}"
+  if is_restoring_etcd; then
+    run write_file "${RUN_DIR}/fates" <<<"${entries}"
+  else
+    # When: etcd has been restored
+    save_lost_host_decisions_to_etcd
+  fi
+}
+
+save_lost_host_decisions_to_etcd() {
+  local entries
+  entries=$(format_lost_host_decisions)
+  save_recovery_status_to_etcd "open${entries:+ ${entries}}"
+}
+
+# Prints HOST=replace or HOST=retire for each host that the operator has declared permanently lost, in inventory order.
+format_lost_host_decisions() {
+  local host entries=''
+  for host in "${HOSTS[@]}"; do
+    if [[ -n "${LOST_HOST_ACTION_OF["${host}"]:-}" ]]; then entries+="${entries:+ }${host}=${LOST_HOST_ACTION_OF["${host}"]}"; fi
+  done
+  echo "${entries}"
+}
+
+# Adds the permanently lost hosts from the command line to LOST_HOST_ACTION_OF. --retire lists hosts to retire. --also
+# lists further hosts to replace, but does not override an earlier decision to retire a host.
+add_lost_hosts_from_options() {
+  local host lost="${OPTIONS[--also]:-}" retired="${OPTIONS[--retire]:-}"
+  for host in ${lost//,/ }; do LOST_HOST_ACTION_OF["${host}"]="${LOST_HOST_ACTION_OF["${host}"]:-replace}"; done
+  for host in ${retired//,/ }; do LOST_HOST_ACTION_OF["${host}"]='retire'; done
+  unset 'LOST_HOST_ACTION_OF[${HOST}]'
+}
+
+# Forgets the operator's decision to replace or retire a host. The decision no longer applies once the host has come
+# back after all, or once its replacement has joined.
+forget_lost_host_decision() {
+  local host="$1"
+  local record=''
+  if ! is_restoring_etcd; then record=$(get_recovery_status_from_etcd); fi
+  load_lost_host_decisions "${record}"
+  if [[ -z "${LOST_HOST_ACTION_OF["${host}"]:-}" ]]; then return 0; fi
+  unset 'LOST_HOST_ACTION_OF[${host}]'
+  # Rarely: the operator had decided to replace or retire the host
+  save_lost_host_decisions
+}
+
+# Succeeds if this is the recovery host and it is still restoring etcd: phase 1 has begun, and phase 4 has not finished.
+is_restoring_etcd() {
+  [[ "${HOST}" == "${RECOVERY_HOST}" ]] && is_recovery_in_state begun restored started && ! has_finished_phase_4
+}
+
+# ==== 10. Databases ===================================================================================================
+
+# == drift.sh
+# Reports databases and instances that were created or deleted after the restored etcd data was written. The restored
+# data can be that old if it came from a backup, or from a server that a network partition had cut off. These functions
+# delete nothing.
+
+# Prints SCOPE NAME PORT for each instance that has a patroni.yaml on this host. PORT is that of Patroni's API.
+list_local_instances() {
+  local file
+  list_patroni_configs | while IFS= read -r file; do
+    if [[ -f "${file}" ]]; then
+      awk '{ gsub(/"/, "") } /^[a-z]/ { section = $1; value[$1] = $2 }
+        section == "restapi:" && $1 == "listen:" { port = $2; gsub(/^.*:|[^0-9]/, "", port) }
+        END { print value["scope:"], value["name:"], port }' "${file}" || return
+    fi
+  done
+}
+
+# == swarm/database-instances.sh
+# Finds and queries the Postgres instances of a Swarm cluster.
+
+list_patroni_configs() { printf '%s\n' instances/*/configs/patroni.yaml; }
+
+# ==== 22. The table of nodes ==========================================================================================
+
+# == swarm/patroni.sh
+
+# Sends a GET request to the Patroni of an instance on this host, from within its container. Fails with curl's status,
+# which is 7 if nothing listens there.
+request_local_patroni() {
+  local instance="$1" url="$2"
+  local container
+  container=$(with_timeout 5 'docker' ps --quiet --latest --filter status=running \
+    --filter "label=pgedge.instance.id=${instance}") || return 1
+  if [[ -z "${container}" ]]; then return 7; fi
+  with_timeout 5 'docker' exec "${container}" curl -s --noproxy '*' --max-time 3 "${url}"
+}
+
+# == list-local-nodes.jq
+
+# Reads the lines of describe_local_instance, and prints an array like that of jq_list_nodes. Each node also has
+# `seen_on`, because its instances on other hosts are not known. Its state is `unknown` if its Patroni has not answered.
+jq_list_local_nodes() {
+  jq '
+    # Orders the names of hosts, nodes, instances and databases as people expect, with n2 before n10. In bash, sort -V
+    # does the same.
+    def natural_key: [[strings | scan("[0-9]+|[^0-9]+") | if test("^[0-9]") then tonumber else . end], .];
+    def unique_names: unique_by(natural_key);
+
+    [inputs | capture("^(?<node>[^ ]*) (?<answer>.*)") | .node as $node | [.answer | fromjson? | objects][0]
+      | (if . == null then "unknown" elif .state != "running" then "down"
+        elif .role | IN("primary", "master") then "writable" else "read-only" end) as $state
+      | {$node, $state, primary: (if $state == "writable" then $host else null end),
+        replicas: [select($state == "read-only") | $host], awaited_hosts: [], is_dropped: false, seen_on: $host,
+        waits_for: {"read-only": "etcd", down: "etcd, or its Patroni to be started"}[$state]}]
+    | sort_by(.node | natural_key)' "$@"
+}
+
+# ==== 23. The next step ===============================================================================================
+
 # == conclude.jq
 
 # Reads the state document at the end of a run. Prints the exit status, the object for --json, and then the lines of the
@@ -3807,11 +3952,12 @@ jq_conclude() {
         ($only_host | values | "That table has only the instances on \(.), because etcd cannot be read from here");
 
     def lines: [split("\n")[] | select(. != "")];
-    def shorten: (.[:4] | join(", ")) + if length > 4 then " and \(length - 4) more" else "" end;
+    def shorten: (.[:8] | join(", ")) + if length > 8 then " and \(length - 8) more" else "" end;
 
     . as $state | [$reports | lines[] | fromjson?] as $entries
     | def reported($kind): [$entries[] | select(.kind == $kind)];
       def names($kind): [reported($kind)[].names / "," | .[]] - [""] | unique_names;
+      def reminders: "Reminder: \(reported("reminder") | map(.text) | unique_names[])";
       (.run.options | .["--status"] // .["--json"]) as $is_status
 
     # Status 0 says that nothing is left to do on this host. That is not so while a database awaits the operator'\''s decision
@@ -3822,23 +3968,185 @@ jq_conclude() {
     | ([.run.postponed | values | "the databases lack instances"] + $left + $work_here) as $all_left
 
     | (if $work_here == [] then $ending.status else 3 end),
-      ({format: "recover/1", plan: $ending.plan, host, state: $ending.state, text: $ending.text,
+      ({format: "recover/1", plan: $ending.plan, host, recovery_host, state: $ending.state, text: $ending.text,
         done: ($finished | lines), left: $all_left,
         next: ($ending | if .script == "" then null else {script, host, address} end),
         databases: reported("databases")[-1].statuses,
         repairs: (if .cluster.api == "up" then .repairs else {} end),
         incident: (.incident | {id, stage}), hosts: (.hosts | map({id, membership, decision})), nodes, findings} | tojson),
       ($completed | lines | select(. != []) | "Done: \(join(", "))"),
-      (names("dropped") | select(. != []) | "Dropped: \(shorten)"),
-      # The Control Plane continues an update even after the script that sent it has stopped.
-      (names("dropping") - names("dropped") | select(. != []) | "Possibly dropped, by an unfinished update: \(shorten)"),
-      (.nodes | format_node_table),
-      (select(.cluster.api == "up")
-        | "Cluster: the API is up\([reported("cluster")[-1].text | values | "; \(.)"][0] // "")",
-          "Databases: \(reported("databases")[-1].text // (select($is_status | not) | "not verified by this run"))",
-          "Reminder: \(reported("reminder") | map(.text) | unique_names[])"),
-      (select($is_status | not) | $all_left | select(. != []) | "Left to do: \(join("; "))"),
-      $ending.text' "$@"
+      # remote.sh goes on to the next host by itself, and prints the table of nodes whenever that has changed.
+      if $ending.is_brief == "yes" then reminders else
+        (names("dropped") | select(. != []) | "Dropped: \(shorten)"),
+        # The Control Plane continues an update even after the script that sent it has stopped.
+        (names("dropping") - names("dropped") | select(. != []) | "Possibly dropped, by an unfinished update: \(shorten)"),
+        (.nodes | format_node_table),
+        (select(.cluster.api == "up")
+          | "Cluster: the API is up\([reported("cluster")[-1].text | values | "; \(.)"][0] // "")",
+            "Databases: \(reported("databases")[-1].text // (select($is_status | not) | "not verified by this run"))",
+            reminders),
+        (select($is_status | not) | $all_left | select(. != []) | "Left to do: \(join("; "))"),
+        $ending.text
+      end' "$@"
+}
+
+# ==== 4. Service ======================================================================================================
+
+# == swarm/service.sh
+
+# Prints `stopped` if another host's Control Plane is known to be stopped: its Swarm node is ready, and its service is
+# scaled to 0. Otherwise prints what was found, or `silent` if the service cannot be read.
+probe_remote_control_plane() {
+  local host="$1"
+  local replicas node_state
+  if ! replicas=$(probe_replicas "${SERVICE_OF["${host}"]}"); then
+    echo silent
+  elif [[ "${replicas}" != 0 ]]; then
+    echo "its replica count is ${replicas}"
+  elif node_state=$(probe_service_node_state "${SERVICE_OF["${host}"]}") && [[ "${node_state}" == 'ready' ]]; then
+    echo stopped
+  else
+    echo "its node is ${node_state:-silent}"
+  fi
+}
+
+# == zones.sh
+# Groups hosts by zone, so that the operator answers one question for each lost zone. The zones are read from plan.json
+# at run time, so that renaming a zone does not change any reviewed script.
+
+# Groups hosts by zone for a prompt, and prints a line NAME HOST... for each group. NAME is the zone that the hosts
+# share. Any other host is a group by itself, and NAME is that host. Zones and hosts never have the same name. If
+# plan.json is missing, every host is a group by itself.
+group_hosts_by_zone() {
+  local hosts="$1"
+  local plan="${SELF%/*}/plan.json"
+  if [[ ! -f "${plan}" ]]; then plan='/dev/null'; fi
+  jq_group_by_zone -rn --arg hosts "${hosts}" "${plan}"
+}
+
+# == group-by-zone.jq
+
+# Groups the space-separated $hosts by zone, for group_hosts_by_zone. Reads the zones from plan.json, if that
+# exists. The groups are ordered by the position of their first host in $hosts.
+jq_group_by_zone() {
+  jq '
+    ([inputs.cluster.hosts[] | {(.id): .zone}] | add) as $zone_of
+    | $hosts / " " | to_entries | group_by($zone_of[.value] // .value) | sort_by(.[0].key)[] | map(.value)
+    | [if length > 1 then $zone_of[first] else first end] + . | join(" ")' "$@"
+}
+
+# ==== 20. Questions for the operator ==================================================================================
+
+# == zones.sh
+# Asks one question about all lost hosts of a zone. The answer is a decision for the whole zone, optionally followed by
+# exceptions, as in `return host-2=replace`.
+
+# Asks what will happen to the lost hosts of a zone, until the answer is valid. Prints HOST=DECISION for each host.
+ask_about_lost_zone() {
+  local zone="$1" hosts="$2" reattachable="$3"
+  local default typed decisions
+  default=$(format_zone_decisions "${hosts}")
+  while true; do
+    typed=$(ask "Zone ${zone} (${hosts// /, })" "${default}")
+    decisions=$(parse_zone_answer "${typed}" "${hosts}" "${reattachable}")
+    if [[ -n "${decisions}" ]]; then break; fi
+    info "Type one of: return, replace, retire. For an exception, add a host of this zone, as in: return ${hosts##* }=replace"
+  done
+  echo "${decisions}"
+}
+
+# Formats the operator's earlier decisions about a zone's lost hosts as a default answer, like `return host-2=replace`.
+format_zone_decisions() {
+  local hosts="$1"
+  local host decision usual="${LOST_HOST_ACTION_OF["${hosts%% *}"]:-return}" exceptions=''
+  for host in ${hosts}; do
+    if [[ -z "${LOST_HOST_ACTION_OF["${host}"]:-}" ]]; then usual='return'; fi
+  done
+  for host in ${hosts}; do
+    decision="${LOST_HOST_ACTION_OF["${host}"]:-return}"
+    if [[ "${decision}" != "${usual}" ]]; then exceptions+=" ${host}=${decision}"; fi
+  done
+  echo "${usual}${exceptions}"
+}
+
+# Parses an answer such as `return host-2=replace`: a decision for the whole zone, and exceptions for single hosts.
+# Prints HOST=DECISION for each host, or nothing if the answer is invalid. If the answer has only exceptions, the other
+# hosts keep their earlier decisions. `reattach` can be chosen only for single hosts, not for the whole zone.
+parse_zone_answer() {
+  local typed="$1" hosts="$2" reattachable="$3"
+  local word host decision usual=''
+  local -a words
+  local -A exception_of=()
+  read -ra words <<<"${typed//,/ }"
+  for word in "${words[@]}"; do
+    host="${word%%=*}" decision="${word#*=}"
+    if [[ -z "${usual}" ]] && is_one_of "${word}" return replace retire; then
+      usual="${word}"
+    elif [[ "${word}" != ?*=* ]] || ! is_listed "${host}" "${hosts}" || [[ -n "${exception_of["${host}"]:-}" ]]; then
+      return 0
+    elif is_one_of "${decision}" return replace retire \
+      || { [[ "${decision}" == 'reattach' ]] && is_listed "${host}" "${reattachable}"; }; then
+      exception_of["${host}"]="${decision}"
+    else
+      return 0
+    fi
+  done
+  for host in ${hosts}; do
+    echo "${host}=${exception_of["${host}"]:-${usual:-${LOST_HOST_ACTION_OF["${host}"]:-return}}}"
+  done
+}
+
+# == answers.sh
+# An answer to a prompt sets the equivalent command-line option, for this run only. ANSWERS lists the options that were
+# set in this way.
+
+# Sets the option that corresponds to the operator's answer, and notes it in ANSWERS.
+record_answer() {
+  local flag="$1" value="$2"
+  set_option "${flag}" "${value}"
+  ANSWERS["${flag}"]+="${ANSWERS["${flag}"]:+,}${value}"
+}
+
+# Prints a command that would repeat this run without the prompts. It has the operator's arguments, and an option for
+# each answer.
+show_equivalent_command() {
+  local words=("$@")
+  local flag command
+  for flag in --fenced --no-partition --hold-promotions --from --identity --replace --retire --return --reattach; do
+    if is_one_of "${flag}" "${!ANSWERS[@]}"; then words+=("${flag}" ${ANSWERS["${flag}"]:+"${ANSWERS["${flag}"]}"}); fi
+  done
+  if ((${#words[@]} == $#)); then return 0; fi
+  command=$(quote_words "${words[@]}")
+  info "Equivalent command: bash recover.sh ${command}"
+}
+
+# Prints the arguments, quoted for the shell where necessary. Unlike printf %q, this does not escape commas, so lists of
+# hosts stay readable.
+quote_words() {
+  local word
+  for word in "$@"; do
+    if [[ "${word}" =~ ^[A-Za-z0-9_./,:=-]+$ ]]; then printf '%s\n' "${word}"; else printf '%s\n' "${word@Q}"; fi
+  done | paste -sd ' '
+}
+
+# ==== 7. Archives =====================================================================================================
+# Opens and verifies backups, which may be encrypted, compressed or on a share that hangs. A backup is used only once
+# it is known to be complete and to belong to this cluster.
+
+# == encoding.sh
+# An archive may be encrypted, compressed, or both in either order. The format is detected from the content rather than
+# the file name, because files get renamed in transit.
+
+read_age_private_key() {
+  local identity="$1"
+  if [[ "${identity}" == '-' && -t 0 ]]; then
+    ask_for_secret 'Paste the age private key' AGE-
+  elif [[ "${identity}" == '-' ]] || [[ -r "${identity}" && ! -d "${identity}" ]]; then
+    cat -- "${identity}"
+  else
+    die 64 "key file ${identity} not found" \
+      'correct the path after --identity. sudo does not pass on <(COMMAND), so pipe the key into --identity - instead'
+  fi
 }
 
 # ==== 8. Swarm ========================================================================================================
@@ -4797,27 +5105,6 @@ jq_plan_restore() {
       asksAboutPartition: ($promotion.reason == "partition"
         and (.databases == null or any(.databases.nodes[]; .instances | length > 1))),
       facts: .}' "$@"
-}
-
-# ==== 20. Questions for the operator ==================================================================================
-
-# == format-effects.jq
-
-# Formats the effects of a script as a table for the confirmation prompt. Each input line has a subject
-# (such as a host or a database node), the kind of effect, and its description. A table of more than 14 rows
-# is shortened by merging rows with the same description. $all turns that off.
-jq_format_effects() {
-  jq '
-    def in_order_by(key): to_entries | group_by(.value | key) | sort_by(.[0].key) | map(map(.value));
-    # Joins a list of names for one table row, and shortens a list of more than three.
-    def abridge: if length == 1 then first
-      elif length > 3 then "each of \(.[:2] | join(", ")) and \(length - 2) more" else "each of \(join(", "))" end;
-
-    [inputs | capture("^(?<subject>[^ ]+) [^ ]+ (?<outcome>.*)")] | in_order_by(.) | map(first) | [in_order_by(.subject)[][]]
-    | if $all or length <= 14 then .
-      else in_order_by(.outcome) | map({subject: (map(.subject) | abridge), outcome: .[0].outcome}) end
-    | (map(.subject | length) | max) as $width
-    | .[] | "  \(.subject)\(" " * ($width + 2 - (.subject | length)))\(.outcome)"' "$@"
 }
 
 # #### Rarer paths #####################################################################################################

@@ -29,7 +29,7 @@ answer() {
 
 @test "an effect that the screen did not have is asked about" {
   world_after "${start}"
-  fault 'docker service update*control-plane_host-2*' run 'switched_on host-3; tick 20' 1
+  fault 'ssh *192.168.104.2*run_session*' run 'switched_on host-3; tick 20' 1
   switch_on host-2
   answer return replace host-3 no
   assert_ended 3

@@ -2451,21 +2451,23 @@ stop_heartbeat() {
   wait_for_killed_processes "${HEARTBEAT_PID}"
 }
 
-# Prints "Still working" after every 15 s of silence. Reads events from standard input: `output` resets the timer, and
-# `question PID` pauses the notices during a prompt. If the SSH session drops during a prompt, this kills the prompting
-# process, so that the script releases its lock.
+# Prints "Still working" after every 15 s of silence. Reads events from standard input: `output` resets the timer,
+# `step TITLE` names a step that is not on the screen, and `question PID` pauses the notices during a prompt. If the SSH
+# session drops during a prompt, this kills the prompting process, so that the script releases its lock.
 print_still_working_notices() {
-  local event last='output' silent=0 status
+  local event last='output' step='' silent=0 status
   while kill -0 "$$"; do
     status=0
     read -rt 15 event || status=$?
-    if ((status == 0)); then
+    if ((status == 0)) && [[ "${event}" == 'step '* ]]; then
+      step=": ${event#step }"
+    elif ((status == 0)); then
       last="${event}" silent=0
     elif ((status <= 128)); then
       break # the script has exited
     elif [[ "${last}" == 'output' ]] && kill -0 "$$"; then
       silent=$((silent + 15))
-      print_line "Still working (${silent} s)"
+      print_line "Still working (${silent} s)${step}"
     elif [[ "${last}" == 'question '* ]] && has_session_dropped; then
       kill "${last#question }" || true
     fi
@@ -2764,6 +2766,12 @@ debug() {
   local text="$1"
   if [[ -n "${OPTIONS[--verbose]:-}" ]]; then print_line "${text}"; fi
   log "${text}"
+}
+
+# Reports a routine step. An operator at a terminal sees it only with --verbose, so that warnings stand out.
+narrate() {
+  local text="$1"
+  if can_prompt_operator; then debug "${text}"; else info "${text}"; fi
 }
 
 # Prints a message only once per run of recover.sh, even if several of its scripts and dry runs report the same text.
@@ -3194,8 +3202,8 @@ step() {
     for line in "${plan[@]}"; do print_dry_run_detail "    ${line}"; done
     if ((${#plan[@]} == 0)); then show_planned_changes "$*"; fi
   else
-    print_line "${title}"
-    for line in "${plan[@]}"; do info "  ${line}"; done
+    if is_screen_quiet; then notify_heartbeat "step ${title}"; else print_line "${title}"; fi
+    for line in "${plan[@]}"; do narrate "  ${line}"; done
     CURRENT_STEP="${title}"
     "$@"
   fi
@@ -3217,16 +3225,19 @@ print_title() {
   local title="${SCRIPT}${TARGET:+ --target ${TARGET}}"
   print_review_section_title
   if ! is_dry_run; then
-    info "${title}"
+    if is_screen_quiet; then print_line "${PART}: ${title}"; fi
+    narrate "${title}"
   elif ! is_step_of_another_script; then
-    info "${title}: dry run"
+    narrate "${title}: dry run"
   fi
 }
+
+is_screen_quiet() { can_prompt_operator && [[ -z "${OPTIONS[--verbose]:-}" ]]; }
 
 # Under recover.sh, prints the heading of this script's part of AUDIT.md, unless the previous script was in that part.
 print_review_section_title() {
   local last
-  if ! is_run_by_recover_sh; then return 0; fi
+  if ! is_run_by_recover_sh || is_screen_quiet; then return 0; fi
   last=$(grep -s '^{"kind":"part"' /dev/fd/8 | tail -n 1) || last=''
   if [[ "${last}" == *":\"${PART}\"}" ]]; then return 0; fi
   print_line "Part: ${PART}"

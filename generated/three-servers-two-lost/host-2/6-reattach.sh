@@ -268,8 +268,11 @@ apply() {
 }
 
 describe_effects() {
+  local voters
   announce_planned_effect "${HOST}" rejoins 'rejoins as a voting member. Its Control Plane restarts, and its old etcd data is set aside'
-  add_irreversible_effect 'rejoining, after which there is no rollback'
+  # Only the first server that rejoins makes a rollback impossible. If in doubt, this is the first.
+  voters=$(get_known_voters "${PEER_URL_OF["${RECOVERY_HOST}"]}" 2>/dev/null) || voters="${RECOVERY_HOST}"
+  if [[ "${voters}" == "${RECOVERY_HOST}" ]]; then add_irreversible_effect 'rejoining, after which there is no rollback'; fi
   announce_swarm_membership
   if is_new_swarm_node; then announce_swarm_node_replacement "${HOST}"; fi
   announce_returning_instances
@@ -942,7 +945,7 @@ tag_image() {
     # When: the image here has a digest, but no tag
     # Change: docker tag <image> <its tag>
     if run docker_once tag "${image}" "${tag}"; then
-      info "Tagged the image of ${SERVICE} as ${tag}, so that it also starts without a registry"
+      narrate "Tagged the image of ${SERVICE} as ${tag}, so that it also starts without a registry"
     else
       warn "could not tag the image of ${SERVICE}. Run: docker tag ${image} ${tag}"
     fi
@@ -2906,7 +2909,7 @@ announce_unfinished_promotions() {
     scope="${key##*/}"
     announce_planned_effect "${scope}" resumes-replication 'resumes replication with any other node that is back'
   done
-  if [[ -n "${keys}" ]]; then add_irreversible_effect 'repositioning the Spock subscriptions'; fi
+  if [[ -n "${keys}" ]]; then add_irreversible_effect 'repositioning the Spock subscriptions. Commits of the old primary may then be missing on some nodes, which verification reports'; fi
 }
 
 # Tells the operator, for the confirmation prompt, everything that the promote script may do when it runs on this host.
@@ -3314,10 +3317,24 @@ probe_manager_role() {
   docker_once info --format '{{json .}}' | jq -ner 'if input.Swarm.ControlAvailable then "manager" else "other" end'
 } 2>/dev/null
 
+# Waits until this machine is a manager of the recovered Swarm. It never becomes one if it got a worker's token.
 wait_to_become_manager() {
-  wait_for "${DEADLINE_SWARM}" "this machine to become a manager in the Swarm of ${RECOVERY_HOST}" \
-    "restart Docker here, and check that ${RECOVERY_HOST} can reach its port 2377" ready probe_recovery_swarm_node
+  local subject="this machine to become a manager in the Swarm of ${RECOVERY_HOST}" node
+  if poll_until "${DEADLINE_SWARM}" "${subject}" ready probe_recovery_swarm_node; then return 0; fi
+  node=$(probe_worker_node) || node=''
+  if [[ -n "${node}" ]]; then
+    die 75 'this machine has joined the Swarm as a worker, but a server has to be a manager' \
+      "on ${RECOVERY_HOST}, run: docker node promote ${node}. Then run this script again"
+  fi
+  die_suggesting_longer_wait "${DEADLINE_SWARM}" "${subject}" \
+    "restart Docker here, and check that ${RECOVERY_HOST} can reach its port 2377"
 }
+
+# Prints this machine's Swarm node ID if it is a worker, and otherwise nothing.
+probe_worker_node() {
+  docker_once info --format '{{json .}}' \
+    | jq -r '.Swarm | select(.LocalNodeState == "active" and (.ControlAvailable | not)).NodeID'
+} 2>/dev/null
 
 # Constrains this host's Control Plane service to run on this machine's Swarm node.
 pin_service_here() {
@@ -4186,21 +4203,23 @@ stop_heartbeat() {
   wait_for_killed_processes "${HEARTBEAT_PID}"
 }
 
-# Prints "Still working" after every 15 s of silence. Reads events from standard input: `output` resets the timer, and
-# `question PID` pauses the notices during a prompt. If the SSH session drops during a prompt, this kills the prompting
-# process, so that the script releases its lock.
+# Prints "Still working" after every 15 s of silence. Reads events from standard input: `output` resets the timer,
+# `step TITLE` names a step that is not on the screen, and `question PID` pauses the notices during a prompt. If the SSH
+# session drops during a prompt, this kills the prompting process, so that the script releases its lock.
 print_still_working_notices() {
-  local event last='output' silent=0 status
+  local event last='output' step='' silent=0 status
   while kill -0 "$$"; do
     status=0
     read -rt 15 event || status=$?
-    if ((status == 0)); then
+    if ((status == 0)) && [[ "${event}" == 'step '* ]]; then
+      step=": ${event#step }"
+    elif ((status == 0)); then
       last="${event}" silent=0
     elif ((status <= 128)); then
       break # the script has exited
     elif [[ "${last}" == 'output' ]] && kill -0 "$$"; then
       silent=$((silent + 15))
-      print_line "Still working (${silent} s)"
+      print_line "Still working (${silent} s)${step}"
     elif [[ "${last}" == 'question '* ]] && has_session_dropped; then
       kill "${last#question }" || true
     fi
@@ -4555,6 +4574,12 @@ debug() {
   local text="$1"
   if [[ -n "${OPTIONS[--verbose]:-}" ]]; then print_line "${text}"; fi
   log "${text}"
+}
+
+# Reports a routine step. An operator at a terminal sees it only with --verbose, so that warnings stand out.
+narrate() {
+  local text="$1"
+  if can_prompt_operator; then debug "${text}"; else info "${text}"; fi
 }
 
 # Prints a message only once per run of recover.sh, even if several of its scripts and dry runs report the same text.
@@ -5035,8 +5060,8 @@ step() {
     for line in "${plan[@]}"; do print_dry_run_detail "    ${line}"; done
     if ((${#plan[@]} == 0)); then show_planned_changes "$*"; fi
   else
-    print_line "${title}"
-    for line in "${plan[@]}"; do info "  ${line}"; done
+    if is_screen_quiet; then notify_heartbeat "step ${title}"; else print_line "${title}"; fi
+    for line in "${plan[@]}"; do narrate "  ${line}"; done
     CURRENT_STEP="${title}"
     "$@"
   fi
@@ -5058,16 +5083,19 @@ print_title() {
   local title="${SCRIPT}${TARGET:+ --target ${TARGET}}"
   print_review_section_title
   if ! is_dry_run; then
-    info "${title}"
+    if is_screen_quiet; then print_line "${PART}: ${title}"; fi
+    narrate "${title}"
   elif ! is_step_of_another_script; then
-    info "${title}: dry run"
+    narrate "${title}: dry run"
   fi
 }
+
+is_screen_quiet() { can_prompt_operator && [[ -z "${OPTIONS[--verbose]:-}" ]]; }
 
 # Under recover.sh, prints the heading of this script's part of AUDIT.md, unless the previous script was in that part.
 print_review_section_title() {
   local last
-  if ! is_run_by_recover_sh; then return 0; fi
+  if ! is_run_by_recover_sh || is_screen_quiet; then return 0; fi
   last=$(grep -s '^{"kind":"part"' /dev/fd/8 | tail -n 1) || last=''
   if [[ "${last}" == *":\"${PART}\"}" ]]; then return 0; fi
   print_line "Part: ${PART}"
