@@ -12,7 +12,7 @@ test.concurrent("a cluster on Swarm is recovered from one seat, as in the manual
   expect,
 }) => {
   const output = await expectRecovery('three-servers-two-lost', 'return', '--remote');
-  expect(output.match(/\? Type /gu)).toHaveLength(1);
+  expect(output.match(/What happens/gu)).toHaveLength(1);
   const path = '../../templates/manual/remote.md';
   const page = readFileSync(new URL(path, import.meta.url), 'utf8');
   await expect(insertSampleIncident(page, output)).toMatchFileSnapshot(path);

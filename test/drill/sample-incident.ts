@@ -2,7 +2,7 @@
 
 /** The questions, the main effects, and the results. */
 const shown = [
-  /^(?:host-\d[# ]|Beginning|Powered|Could they|What happens|Recover the|Done:|DATABASE|app {2}|NODE {2}|app:n\d {2}|The recovery is)/u,
+  /^(?:host-\d[# ]|Beginning|Quorum is lost\. Power|Could they|What happens|Recover the|Done:|DATABASE|app {2}|NODE {2}|app:n\d {2}|The recovery is)/u,
   /^ {2}(?:host-2|app:n\d) {2}|is now the primary/u,
 ];
 

@@ -56,3 +56,41 @@ answer() {
   assert_line --partial 'Beginning on eu-1, because it has the highest revision'
   assert_line --index -1 --partial 'here on eu-1'
 }
+
+@test "no script runs on a host whose copy differs, and that host does not stop the survey" {
+  build_world before-the-incident
+  mkdir -p "${WORLD}/disk/host-2/opt/plan"
+  cp -r -- "${GENERATED}/${bundle}" "${WORLD}/disk/host-2/opt/plan/acme"
+  echo '# edited' >>"${WORLD}/disk/host-2/opt/plan/acme/triage.sh"
+  mkdir "${WORLD}/disk/host-1/opt"
+  switch_on host-2
+  run on_machine host-1 "${GENERATED}/${bundle}/remote.sh" --status --recovery-host host-2
+  assert_refuses 78 'on host-2 have been changed or are missing'
+  assert_line --partial 'going on without a report from host-2'
+}
+
+@test "only a server that answers nothing is powered off, and on a terminal only once that is confirmed" {
+  build_world before-the-incident
+  mount_bundle
+  fault 'ssh *192.168.104.2*' fail '255 Permission denied (publickey).'
+  clear_journal
+  type_on host-1 "${bundle}/remote.sh --power power" no
+  assert_output --partial 'Power off host-3? Type yes'
+  assert_not_ran 'power off'
+}
+
+# bats test_tags=exhaustive
+@test "unattended, a host is removed only with an option, which is not repeated for its replacement" {
+  local remote=("${GENERATED}/before-the-incident/remote.sh" --yes --power power)
+  build_world before-the-incident
+  mount_bundle
+  recovered host-1 'Log in to host-2' "${fenced[@]}" --replace host-3
+  in_world replaced host-3
+  run on_machine host-1 "${remote[@]}"
+  assert_ended 3
+  assert_line --regexp 'Next: .*here on host-1, run: .* --replace host-3$'
+  run on_machine host-1 "${remote[@]}" --replace host-3
+  assert_ended 0
+  assert_voters host-1 host-2 host-3
+  assert_sound
+}

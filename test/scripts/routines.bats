@@ -49,18 +49,6 @@ run_unattended() {
   assert_sound
 }
 
-@test "remote.sh runs no script that differs from its own copy, and powers nothing on" {
-  build_world before-the-incident
-  install_bundle "${bundle}" host-{1,2}
-  switch_on host-2
-  echo '# edited' >>"${WORLD}"/disk/host-2/opt/plan/acme-0123456789ab/triage.sh
-  clear_journal
-  run_unattended
-  assert_refuses 78 'on host-2 have been changed or are missing'
-  assert_equal "$(get_state host/host-3/power) $(changes)" 'off '
-}
-
-# bats test_tags=exhaustive
 @test "a restore plan is saved, and applied once it is approved" {
   local section='Have the restore plan approved' commands fields
   build_world before-the-incident

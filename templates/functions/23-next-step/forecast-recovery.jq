@@ -25,7 +25,9 @@ def row($subject; $effect; $text; $covers): {kind: "effect", $subject, $effect, 
 | ([$victims[].scope | split(":")[0]] + [$records.removed // {} | to_entries[] | select(.value.hosts[$newcomers[]]).key]
   | unique_names) as $updated
 
-| def etcd_rows: select(any($reports[]; .effect == "server-is-lost"))
+| def has_replicas: $nodes == [] or any($nodes[]; .hosts[1]);
+
+  def etcd_rows: select(any($reports[]; .effect == "server-is-lost"))
     | row("etcd"; "lacks-changes"; "lacks any change that only the lost servers had"; []);
 
   def host_rows:
@@ -51,13 +53,16 @@ def row($subject; $effect; $text; $covers): {kind: "effect", $subject, $effect, 
     ($updated[] | select($newcomers != [])
       | row(.; "re-added"; "gets copies of its instances on the new machines, and new etcd passwords. If that update stalls, its primaries step down";
         ["\(.) \("re-added:*", "new-passwords", "new-members", "backed-up")", "\(.):* \("copied:*", "closed", "completed")"])),
-    (select($nodes == [] or any($nodes[]; .hosts[1]))
+    (select(has_replicas)
       | row("replicas"; "promoted"; "take over where a primary is missing, unless an absent instance may have newer commits. One that returns with commits of its own is set aside";
-        ["* promotes-most-advanced", "* resumes-replication", "* replica-rejoins:*"])),
+        ["* promotes-most-advanced", "* replica-rejoins:*"]),
+        row("replicas"; "resume"; "then resume replication, which can leave commits of the old primary missing on some nodes. Verification reports those";
+          ["* resumes-replication"])),
     row("databases"; "verified"; "are verified. No row changes unless you confirm a plan for it"; []);
 
   def irreversible_effects:
     ($reports | map(select(.kind == "irreversible"))[-1].text | values | select(. != "") | rtrimstr(".")),
+    (select(has_replicas and all($reports[]; .effect // "" | test("promote") | not)) | "promoting a replica where that is needed"),
     (select($returning != []) | "rejoining, after which there is no rollback"),
     (select($lost != [] and all($reports[]; .effect | IN("replaced", "retired") | not))
       | "removing \($lost | names)",

@@ -8,7 +8,8 @@ respond() {
   if [[ " ${*:1:$#-2} " == *' -n '* ]]; then exec </dev/null; fi
   for host in "${HOSTS[@]}"; do
     if ! grep -qxF -- "${address}" "${STATE_DIR}/host/${host}/addresses" || ! is "host/${host}/power" on; then continue; fi
-    WORLD_HOST="${host}" exec "${WORLD_HOME}/enter" bash -c "${command}"
+    # A process that outlives a real session is no fault. Here it has to end with the simulated one.
+    WORLD_HOST="${host}" WORLD_ENDS_PROCESSES=yes exec "${WORLD_HOME}/enter" bash -c "${command}"
   done
   echo "ssh: connect to host ${address} port 22: Connection timed out" >&2
   exit 255
