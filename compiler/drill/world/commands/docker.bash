@@ -161,7 +161,15 @@ list_nodes() {
 
 # A service's id is its name. As in Docker, the name filter matches prefixes.
 list_services() {
-  local service filter
+  local service filter scale running
+  if [[ "${FORMAT}" == '{{.Name}} {{.Replicas}}' ]]; then
+    for service in "${STATE_DIR}"/service/*; do
+      take scale "service/${service##*/}/scale"
+      if is "service/${service##*/}/task-state" running; then running="${scale}"; else running=0; fi
+      printf '%s %s/%s\n' "${service##*/}" "${running}" "${scale}"
+    done
+    return
+  fi
   [[ -z "${FORMAT}" || "${FORMAT}" == '{{.Name}}' ]] || unsupported "service ls --format ${FORMAT}"
   for service in "${STATE_DIR}"/service/*; do
     for filter in "${FILTERS[@]}"; do
