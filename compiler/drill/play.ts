@@ -14,7 +14,7 @@ import {
   type Step,
 } from './operator/operator.ts';
 import { followPromotionAdvice } from './operator/promotion-advice.ts';
-import { isFinished } from './operator/rules.ts';
+import { isFinishedRemotely } from './operator/rules.ts';
 import { backupFile, getBundleDirectory } from './stage.ts';
 import { changeWorld, type Result, readHost, runOnTerminal } from './world.ts';
 
@@ -54,7 +54,8 @@ export async function playDrill(
 
   if (isRemote) {
     const ending = await typeOnHost(incident.firstHost, 'bash remote.sh --power power');
-    if (!isFinished(ending)) throw new Error(`remote.sh has ended with status ${ending.status}`);
+    if (!isFinishedRemotely(ending))
+      throw new Error(`remote.sh has ended with status ${ending.status}`);
     return;
   }
   const { output } = await typeOnHost(incident.firstHost, 'bash triage.sh');

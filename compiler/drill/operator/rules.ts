@@ -36,6 +36,10 @@ export const isFinished = ({ status, output }: Run): boolean =>
   needsDecision({ status, output }) ||
   (status === 0 && getClosingLine(output).includes('The recovery is finished'));
 
+/** Like isFinished, for remote.sh, which offers to go on while a database awaits its owner's decision. */
+export const isFinishedRemotely = ({ status, output }: Run): boolean =>
+  status === 0 || (status === 3 && /The cluster is back, but .* needs your decision/u.test(output));
+
 export const finish: Rule = (situation) => (isFinished(situation) ? 'finished' : undefined);
 
 /** Returns a rule that follows the output's last line: log in to the named host, and run the printed command. */

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict';
 import { appendFile, mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { $, which } from 'zx';
-import { isFinished } from '../../../compiler/drill/operator/rules.ts';
+import { isFinishedRemotely } from '../../../compiler/drill/operator/rules.ts';
 import { installPackages } from '../../tools/install-packages.ts';
 import { hostOf, waitHealthy } from '../cluster.ts';
 import { copyIn, type Machine, outside, run } from '../machines.ts';
@@ -38,9 +38,14 @@ export async function recoverRemotely(incident: Incident, loss: Loss): Promise<s
   };
 
   const first = await runSeat(incident, loss, home, powerOnAsAsked, /\/6-(reattach|join)\.sh/u);
-  const last = isFinished(first) ? first : await runSeat(incident, loss, home, powerOnAsAsked);
+  const last = isFinishedRemotely(first)
+    ? first
+    : await runSeat(incident, loss, home, powerOnAsAsked);
   await Promise.all(boots.values());
-  assert(isFinished(last), `remote.sh has ended with status ${last.status}\n${last.output}`);
+  assert(
+    isFinishedRemotely(last),
+    `remote.sh has ended with status ${last.status}\n${last.output}`,
+  );
   assert.doesNotMatch(first.output + last.output, new RegExp(`SWMTKN|${password}`, 'u'));
   const recoveryHost = hostOf(cluster, loss.recoveryHost);
   await waitHealthy(cluster, recoveryHost, listRemainingHosts(incident, loss), 60);
