@@ -140,6 +140,7 @@ function observe({ world: { fates, situation, isUnattended }, host, options }: V
 
 /** Plays each run up to its first script with work, or its end. The script that starts the clients never has work. */
 async function play(visits: readonly Visit[]): Promise<readonly Step[]> {
+  if (visits.length === 0) return []; // zx would not close an empty input
   const program = `include "next-step";
     def play: next_step as $step
       | if $step.action == "run" and ($step.script | .role == "clients" or (.is_pending | not))
