@@ -13,6 +13,7 @@ import {
 } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { digestSource } from './package/source.ts';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 const outdir = resolve(process.argv[2] ?? root, 'dist');
@@ -21,6 +22,7 @@ removeTemporaryGlobalLink();
 installDependencies();
 rmSync(outdir, { recursive: true, force: true });
 await buildProgramWithEsbuild();
+writeFileSync(join(outdir, 'source-digest'), digestSource());
 execFileSync(process.execPath, [join(outdir, 'emit/prebuild.js')], { stdio: 'inherit' });
 writeFileSync(join(outdir, 'commit'), getCommitHash());
 

@@ -154,11 +154,12 @@ if (import.meta.main) {
       process.exitCode = 1;
     }
   } else {
-    for (const example of examples()) {
-      replace(join(generated, example), await committedOf(example));
-    }
+    // The documents come first, because one of them is a page of the manual, which every bundle contains.
     for (const [name, text] of Object.entries(documents)) {
       writeFileSync(join(generated, name), text());
+    }
+    for (const example of examples()) {
+      replace(join(generated, example), await committedOf(example));
     }
   }
 }

@@ -76,11 +76,11 @@ test('the index lists every page', () => {
   expect(unlisted.map(({ path }) => path)).toEqual(['templates/manual/README.md']);
 });
 
-test("the overview defines plan's 15 terms, and no others", () => {
+test("the overview defines plan's 21 terms, and no others", () => {
   const { text } = read('templates/manual/how-it-works.md');
   const [, ...terms] = [...text.matchAll(/\*\*(.+?)\*\*/gu)].map(([, term]) => term);
   expect(terms.join(', ')).toBe(
-    'inventory, bundle, rehearsal, drill, recovery host, reattach, replace, retire, restore plan, phase, set aside, hold, quarantine, start guard, closed node',
+    'inventory, bundle, rehearsal, blockers, drill, recovery host, reattach, replace, retire, restore plan, phase, in-progress label, set aside, hold, quarantine, start guard, closed node, replication metadata, drift, missed commits, repair plan',
   );
 });
 

@@ -25,16 +25,23 @@ export interface BashFunction extends References {
 /** Matches the start of a bash variable that library.ts generates from an SQL file. The line `SQL` ends its value. */
 const sqlDefinition = /^IFS= read -rd '' (SQL_\w+) <<'SQL'/u;
 
-/** Caches the outline (the simplified syntax tree) of each function by its text. Most functions are in many scripts. */
-const outlines = new Map<string, Outline>();
+/** Caches each parsed function by its text. Most functions are in many scripts. */
+const parsed = new Map<string, BashFunction>();
 
 /**
  * Returns the simplified syntax tree of a piece of bash. If the code is a function that has been parsed before, the
  * tree comes from a cache. Its character offsets then count from the start of the earlier file, not of `code`.
  */
 export function getOutline(code: string): readonly Outline[] {
-  const known = outlines.get(code);
-  return known === undefined ? parseOutline(code) : [known];
+  const known = parsed.get(code);
+  return known === undefined ? parseOutline(code) : [known.outline];
+}
+
+/** Parses functions that have been cut out of a script. Those that have been parsed before come from a cache. */
+export function reparseFunctions(
+  functions: readonly { readonly text: string }[],
+): readonly BashFunction[] {
+  return functions.flatMap(({ text }) => parsed.get(text) ?? parseFunctions(text));
 }
 
 /**
@@ -53,9 +60,8 @@ export function parseFunctions(source: string): readonly BashFunction[] {
     const code = source.slice(outline.start, end);
     const lastLine = outline.line + code.split('\n').length - 1;
     const text = lines.slice(line - 1, lastLine).join('\n');
-    if (!outlines.has(text)) outlines.set(text, outline);
     const getReferences = once(() => collectReferences([outline], code));
-    return {
+    const definition = {
       name,
       text,
       line,
@@ -67,6 +73,8 @@ export function parseFunctions(source: string): readonly BashFunction[] {
         return getReferences().variables;
       },
     };
+    if (!parsed.has(text)) parsed.set(text, definition);
+    return definition;
   });
 }
 

@@ -39,7 +39,7 @@ export type Outline =
       readonly words: readonly Word[];
       readonly assignments: readonly Assignment[];
     })
-  | (Span & { readonly kind: 'output'; readonly target: Word })
+  | (Span & { readonly kind: 'output'; readonly operator: string; readonly target: Word })
   | (Span & { readonly kind: 'word'; readonly text: string });
 
 /**
@@ -100,7 +100,8 @@ export const parseOutline = memoizeLast((source): readonly Outline[] => {
       siblings.push({ kind: 'command', start, end, children, words, assignments });
     } else if (node.type === 'Redirect' && isOutputRedirection(node)) {
       const children = convertChildren(node);
-      siblings.push({ kind: 'output', start, end, children, target: node.target });
+      const { operator, target } = node;
+      siblings.push({ kind: 'output', start, end, children, operator, target });
     } else if (node.type === 'Word') {
       siblings.push({ kind: 'word', start, end, children: convertChildren(node), text: node.text });
     } else {
@@ -120,7 +121,7 @@ export function once<Value extends object>(compute: () => Value): () => Value {
 }
 
 function isOutputRedirection(redirect: Redirect): redirect is Redirect & { readonly target: Word } {
-  return /^&?>/u.test(redirect.operator) && redirect.target !== undefined;
+  return redirect.operator.includes('>') && redirect.target !== undefined;
 }
 
 /** Returns a function that finds the line (from 1) and the column (from 0) of an offset. */

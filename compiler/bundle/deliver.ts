@@ -2,7 +2,7 @@
 // written, and the compiled files are compared with an existing bundle.
 
 import { resolve } from 'node:path';
-import type { CheckResult, Checks } from '../check/check.ts';
+import { type Checks, checkScripts } from '../check/check.ts';
 import type { Linter } from '../check/shellcheck.ts';
 import { createDiagnostic, type Diagnostic, hasErrors } from '../diagnostics/diagnostic.ts';
 import { type Report, reportCannotRun, reportProblems } from '../diagnostics/result.ts';
@@ -17,7 +17,7 @@ import { compareBundle } from './compare.ts';
 import { findOmittedScripts, findPlan } from './detect.ts';
 import type { ScriptHosts } from './holders.ts';
 import { type Contents, manifestName } from './manifest.ts';
-import { openStagingArea, type StagingArea } from './staging.ts';
+import { openStagingArea } from './staging.ts';
 import {
   checkDestination,
   moveBundleIntoPlace,
@@ -125,7 +125,10 @@ async function writeBundle(files: Contents, directory: string, checks: Checks): 
   try {
     const counted = countFiles(files);
     const paths = await writeFilesToNewDirectory(staging.fresh, counted.files);
-    const { linter, linted, diagnostics } = await lintStagedScripts(staging, paths, checks);
+    const { linter, linted, diagnostics } = await checkScripts(staging.fresh, paths, {
+      ...checks,
+      tempDir: staging.directory,
+    });
     if (hasErrors(diagnostics)) {
       const isToolMissing = diagnostics.some(({ code }) => code === 'CHK011' || code === 'CHK012');
       return isToolMissing ? reportCannotRun(diagnostics) : reportProblems(diagnostics);
@@ -146,20 +149,6 @@ async function writeBundle(files: Contents, directory: string, checks: Checks): 
   } finally {
     staging.close();
   }
-}
-
-/** Lints the scripts in the temporary directory. The linters are imported on demand, so that --no-lint stays fast. */
-async function lintStagedScripts(
-  { fresh, directory }: StagingArea,
-  paths: readonly string[],
-  checks: Checks,
-): Promise<CheckResult> {
-  if (!checks.enabled) {
-    const linter = { found: false, because: '--no-lint was given' } as const;
-    return { linter, linted: false, diagnostics: [] };
-  }
-  const { checkScripts } = await import('../check/check.ts');
-  return checkScripts(fresh, paths, { ...checks, tempDir: directory });
 }
 
 /**

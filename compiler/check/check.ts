@@ -1,15 +1,14 @@
-// Runs `bash -n` and ShellCheck on a bundle before it is published, and verifies that its check.sh is read-only.
+// Checks a bundle before it is published: that only the core can change anything, and what `bash -n` and ShellCheck say.
 
 import { createDiagnostic, type Diagnostic } from '../diagnostics/diagnostic.ts';
-import { getScriptRole } from '../plan/jobs.ts';
 import { checkSyntax } from './bash.ts';
 import { resolveShellcheck } from './find-shellcheck.ts';
-import { checkReadOnly } from './read-only.ts';
+import { checkCodeOutsideCore } from './read-only.ts';
 import { readDistinctScripts } from './shapes.ts';
 import { type Linter, lintScripts } from './shellcheck.ts';
 
 export interface Checks {
-  /** False with --no-lint. */
+  /** False with --no-lint, which turns off only `bash -n` and ShellCheck. */
   readonly enabled: boolean;
   readonly shellcheck: string | null;
   readonly required: boolean;
@@ -27,10 +26,7 @@ export interface CheckResult {
   readonly diagnostics: readonly Diagnostic[];
 }
 
-/**
- * Runs `bash -n` and ShellCheck on the scripts, and verifies that check.sh is read-only. If several scripts differ only
- * in IDs, addresses and paths, only the first is checked.
- */
+/** Checks the scripts. If several differ only in IDs, addresses and paths, only the first is checked. */
 export async function checkScripts(
   directory: string,
   paths: readonly string[],
@@ -39,9 +35,11 @@ export async function checkScripts(
   const all = paths.filter((path) => path.endsWith('.sh'));
   const distinct = readDistinctScripts(directory, all);
   const scripts = distinct.map(({ path }) => path);
-  const changes = distinct
-    .filter(({ path }) => getScriptRole(path) === 'check')
-    .flatMap(({ path, text }) => checkReadOnly(path, text));
+  const changes = checkCodeOutsideCore(distinct);
+  if (!checks.enabled) {
+    const linter = { found: false, because: '--no-lint was given' } as const;
+    return { linter, linted: false, diagnostics: changes };
+  }
   checks.progress(`Checking the syntax of ${all.length} scripts`);
   const syntax = await checkSyntax(directory, scripts);
   const { linter, findings } = await lintScripts(directory, scripts, {

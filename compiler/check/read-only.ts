@@ -1,147 +1,161 @@
-// Proves that a script cannot change its host. It follows every function call with its arguments, down to the programs
-// that the script runs. Each of those commands must be on the list in allowed-commands.ts.
+// Proves that only the core of a script can change a host or the cluster. It follows every function call with its
+// arguments, down to the programs that the script runs. A command must either have been written in the core, or be
+// allowed by allowed-commands.ts.
 
+import {
+  type BashFunction,
+  getOutline,
+  parseFunctions,
+  reparseFunctions,
+} from '../bash/functions.ts';
 import { flatten, type Outline, parseOutline } from '../bash/syntax.ts';
 import { createDiagnostic, type Diagnostic } from '../diagnostics/diagnostic.ts';
-import { isHarmlessCommand, scratch, unknown } from './allowed-commands.ts';
+import { findCore } from '../emit/core.ts';
+import { splitScript } from '../emit/parts.ts';
+import { memoize } from '../text/memoize.ts';
+import { createAllowList, readOnlyScripts } from './allowed-commands.ts';
+import type { ScriptText } from './shapes.ts';
+import {
+  expandValue,
+  expandWord,
+  fromCore,
+  inferVariableValues,
+  listAssignments,
+  unknown,
+  unmark,
+  type Words,
+} from './values.ts';
 
-type Words = readonly string[];
-type Variables = ReadonlyMap<string, Words>;
-
-/**
- * The variables that the bash function begin_run sets when a script starts. No other function may assign them, because
- * this analysis assumes that they point into the scratch directory.
- */
-const runtimeVariables: Variables = new Map<string, Words>([
-  ...['SCRATCH', 'SHARED_SCRATCH', 'PLAN_SCRATCH'].map((name) => [name, [scratch]] as const),
-  ...['LOG_FILE', 'ERROR_FILE', 'FIX_FILE', 'CHANGE_COUNT_FILE'].map(
-    (name) => [name, [`${scratch}/file`]] as const,
-  ),
-]);
-
-/** Returns each command that may change the host, as `FUNCTION: COMMAND`. */
-export function findPossibleChanges(script: string): readonly string[] {
-  const outline = parseOutline(script);
-  const functions = new Map(
-    outline.flatMap((node) =>
-      node.kind === 'function' ? [[node.name, flatten(node.children)] as const] : [],
+/** Returns an error for each command outside the core that may change something. The scripts must be of one bundle. */
+export function checkCodeOutsideCore(scripts: readonly ScriptText[]): readonly Diagnostic[] {
+  const checkedCalls = new Set<string>();
+  return scripts.flatMap((script) =>
+    findChangesOutsideCore(script, checkedCalls).map((change) =>
+      createDiagnostic('CHK013', script.path, {
+        what: `code that has to be read-only may change something, in ${change}`,
+        why: 'A reviewer who has read the core relies on all other code being read-only.',
+        remedy: 'This is a bug in plan. Please report it and attach the inventory.',
+      }),
     ),
   );
-  const changes = new Set<string>();
-  const [calls, called] = [new Set<string>(), new Set<string>()];
+}
 
-  function checkSyntaxNodes(caller: string, nodes: readonly Outline[], parameters: Words): void {
+/** The code that is being checked. */
+interface Caller {
+  /** The name of its function, after those of the functions outside the core that have led there. */
+  readonly name: string;
+  /** Whether this is a part of the core that may change things. A person reads it, so its own commands are not checked. */
+  readonly mayChange: boolean;
+}
+
+const topLevel: Caller = { name: 'script', mayChange: false };
+
+/**
+ * Returns each such command of one script, as `FUNCTION: COMMAND`. Calls that are in `checkedCalls` are skipped, because
+ * the scripts have most of their functions in common.
+ */
+export function findChangesOutsideCore(
+  { path, text }: ScriptText,
+  checkedCalls = new Set<string>(),
+): readonly string[] {
+  const parts = splitScript(text);
+  const ownCode = `${parts.main}\n${parts.runtime}`;
+  const definitions = [...parseFunctions(ownCode), ...reparseFunctions(parts.functions)];
+  const functions = new Map(definitions.map((each) => [each.name, each]));
+  const core = findCore(definitions);
+  const isReadOnly = readOnlyScripts.test(path);
+  const allowList = createAllowList({ mayWriteWorkingFiles: !isReadOnly });
+  const changes = new Set<string>();
+
+  function refuse(caller: Caller, words: Words): void {
+    changes.add(`${caller.name}: ${words.map(unmark).join(' ')}`);
+  }
+
+  function checkCode(caller: Caller, nodes: readonly Outline[], parameters: Words): void {
     const variables = inferVariableValues(nodes, parameters);
     for (const node of nodes) {
+      const words =
+        node.kind === 'command' ? node.words.flatMap((word) => expandWord(word, variables)) : [];
+      checkCommand(caller, caller.mayChange ? words.map((word) => fromCore + unmark(word)) : words);
+      if (caller.mayChange) continue;
+      if (node.kind === 'function') refuse(caller, [`${node.name}()`]);
       if (node.kind === 'output') {
-        const isDescriptor = script.slice(node.start, node.target.pos).endsWith('>&');
-        checkCommand(caller, [
-          '>',
-          ...(isDescriptor ? ['<descriptor>'] : expandWord(node.target.text, variables)),
-        ]);
-      } else if (node.kind === 'command') {
-        const redirected = node.assignments.find(({ name }) => runtimeVariables.has(name));
-        if (redirected !== undefined && caller !== 'begin_run')
-          changes.add(`${caller}: ${redirected.text}`);
-        checkCommand(
-          caller,
-          node.words.flatMap(({ text }) => expandWord(text, variables)),
-        );
+        checkCommand(caller, [node.operator, ...expandWord(node.target, variables).map(unmark)]);
+      }
+      for (const { name, value } of listAssignments(node)) {
+        const assigned = expandValue(value, variables).map(unmark).join(' ');
+        if (!allowList.hasAssignment(name, assigned)) refuse(caller, [`${name}=${assigned}`]);
       }
     }
   }
 
-  function checkCommand(caller: string, words: Words): void {
-    const [name, ...rest] = words;
-    // Skip the call with which the bash function clean_up runs an exit hook, because the hook's name is in a variable.
-    // The hooks are still checked: this analysis ends by checking every function that nothing has called by name.
-    if (name === undefined || (caller === 'clean_up' && name === unknown)) return;
-    if (functions.has(name)) checkCalledFunction(name, rest);
-    else if (name === 'trap') checkTrapAction(caller, rest[0] ?? '');
-    else if (name === 'command') recordUnlessHarmless(caller, rest);
-    else if (name === 'timeout' && rest[0] === '-k') recordUnlessHarmless(caller, rest.slice(3));
-    else recordUnlessHarmless(caller, words);
+  function checkCommand(caller: Caller, words: Words): void {
+    const [first, ...rest] = words;
+    if (first === undefined) return;
+    const callee = functions.get(unmark(first));
+    if (callee !== undefined) checkCall(caller, callee, rest, first.startsWith(fromCore));
+    else if (unmark(first) === 'trap') checkTrapAction(caller, unmark(rest[0] ?? ''));
+    else if (!allowList.hasCommand(words)) refuse(caller, words);
   }
 
-  function checkTrapAction(caller: string, action: string): void {
-    if (action !== '-') checkSyntaxNodes(caller, flatten(parseOutline(action)), []);
+  function checkTrapAction(caller: Caller, action: string): void {
+    if (action !== '-') checkCode(caller, listSteps(parseOutline(action)), []);
   }
 
-  function recordUnlessHarmless(caller: string, words: Words): void {
-    if (!isHarmlessCommand(words)) changes.add(`${caller}: ${words.join(' ')}`);
+  function checkCall(
+    caller: Caller,
+    callee: BashFunction,
+    words: Words,
+    isFromCore: boolean,
+  ): void {
+    const { name } = callee;
+    const reason = core.get(name);
+    const mayChange =
+      reason === 'change' || reason === 'trusted' || (reason === 'tool' && isFromCore);
+    if (reason === 'change' && !isFromCore && caller !== topLevel) refuse(caller, [name, ...words]);
+    // An argument with white space is usually a message. Without this, a function would be checked once for each.
+    const parameters = words.map((word) => word.replace(/[^§]*\s.*/su, unknown));
+    const key = [identify(callee), isReadOnly, mayChange, ...parameters].join(' ');
+    if (checkedCalls.has(key)) return;
+    checkedCalls.add(key).add(identify(callee));
+    if (!mayChange) refuseWritingSql(callee);
+    const chain = mayChange || caller === topLevel ? name : `${caller.name} > ${name}`;
+    checkCode({ name: chain, mayChange }, listStepsOfFunction(callee.text), parameters);
   }
 
-  function checkCalledFunction(name: string, words: Words): void {
-    // An argument that contains whitespace is usually a message, so treat its value as unknown. Otherwise a function
-    // would be analyzed again for every message that it receives.
-    const parameters = words.map((word) => (/\s/u.test(word) ? unknown : word));
-    const key = [name, ...parameters].join(' ');
-    if (calls.has(key)) return;
-    calls.add(key);
-    called.add(name);
-    checkSyntaxNodes(name, functions.get(name) ?? [], parameters);
+  /** A session of Postgres is read-only unless it is given such SQL. See the bash function query_with_timeout. */
+  function refuseWritingSql({ name, words }: BashFunction): void {
+    for (const word of words) {
+      if (word !== name && core.get(word) === 'writing SQL') changes.add(`${name}: ${word}`);
+    }
   }
 
-  checkSyntaxNodes('script', flatten(outline.filter(({ kind }) => kind !== 'function')), [unknown]);
-  // Also check the functions that nothing calls by name, because a trap or an exit hook can run them.
-  for (const name of functions.keys()) if (!called.has(name)) checkCalledFunction(name, [unknown]);
+  const outsideFunctions = parseOutline(ownCode).filter(({ kind }) => kind !== 'function');
+  checkCode(topLevel, listSteps(outsideFunctions), [unknown]);
+  // A function that nothing has called by name may be an exit hook. Its callees get their arguments from it.
+  const isUnchecked = (each: BashFunction) => !checkedCalls.has(identify(each));
+  const unchecked = definitions.filter(isUnchecked);
+  const isCalled = ({ name }: BashFunction) =>
+    unchecked.some((other) => other.name !== name && other.words.has(name));
+  for (const each of [...unchecked.filter((each) => !isCalled(each)), ...unchecked]) {
+    if (isUnchecked(each)) checkCall(topLevel, each, [fromCore + unknown], false);
+  }
+  for (const [name, reason] of isReadOnly ? core : []) {
+    if (reason === 'change') changes.add(`${name}: a declared change`);
+  }
   return [...changes];
 }
 
-/** Returns the values of a function's parameters and variables. A variable that is assigned twice counts as unknown. */
-function inferVariableValues(nodes: readonly Outline[], parameters: Words): Variables {
-  const commands = nodes.filter((node) => node.kind === 'command');
-  const isShifted = commands.some(({ words }) => words[0]?.text === 'shift');
-  const variables = new Map([...runtimeVariables, ['@', isShifted ? [unknown] : parameters]]);
-  const assignments = commands.flatMap((command) => command.assignments);
-  const assigned = [
-    ...assignments.map(({ name }) => name),
-    ...nodes.flatMap((node) => (node.kind === 'loop' ? node.variable : [])),
-    ...commands.flatMap(({ words }) =>
-      /^(?:read|mapfile|printf)$/u.test(words[0]?.text ?? '') ? words.map(({ text }) => text) : [],
-    ),
-  ];
-  for (const { name, value } of assignments) {
-    if (runtimeVariables.has(name) || assigned.indexOf(name) !== assigned.lastIndexOf(name))
-      continue;
-    const words = value.type === 'Word' ? [value] : value.elements;
-    variables.set(
-      name,
-      words.flatMap(({ text }) => expandWord(text, variables)),
-    );
-  }
-  return variables;
+/** Lists the parts of a syntax tree that do something: commands, loops, redirections and definitions of functions. */
+function listSteps(code: readonly Outline[]): readonly Outline[] {
+  return flatten(code).filter(({ kind }) => kind !== 'word' && kind !== 'statement');
 }
 
-/**
- * Expands the variables in a bash word, as far as their values are known. From the first unknown value on, the rest of
- * the word becomes the placeholder `unknown`.
- */
-function expandWord(text: string, variables: Variables): Words {
-  if (/^'[^']*'$/u.test(text)) return [text.slice(1, -1)];
-  const all = variables.get('@') ?? [];
-  const [isList, array = '@', first = 1] =
-    /^"\$(?:@|\{(\w+)\[@\]\}|\{@:(\d)\})"$/u.exec(text) ?? [];
-  if (isList !== undefined) return variables.get(array)?.slice(Number(first) - 1) ?? [unknown];
-  const expanded = text
-    .replace(
-      /\$(\d)|\$\{(\w+)(?::\?|:-(?:\/dev\/null)?)?\}/gu,
-      (_, position?: string, name = '') => {
-        const index = Number(position ?? name);
-        return (Number.isNaN(index) ? variables.get(name)?.[0] : all[index - 1]) ?? unknown;
-      },
-    )
-    .replace(/[$`].*/su, unknown);
-  return [expanded.replace(/["']/gu, '')];
-}
+const listStepsOfFunction = memoize((text) => listSteps(getOutline(text)[0]?.children ?? []));
 
-/** Returns an error for each command of the script that may change the host. */
-export function checkReadOnly(path: string, script: string): readonly Diagnostic[] {
-  return findPossibleChanges(script).map((change) =>
-    createDiagnostic('CHK013', path, {
-      what: `check.sh may change its host, in ${change}`,
-      why: 'Operators rely on check.sh being read-only.',
-      remedy: 'This is a bug in plan. Please report it and attach the inventory.',
-    }),
-  );
+const identities = new Map<string, string>();
+
+/** Returns a short key for a function's text. Its name would not do, because two scripts may define it differently. */
+function identify({ text }: BashFunction): string {
+  return identities.getOrInsert(text, `#${identities.size}`);
 }

@@ -359,8 +359,8 @@ export const codes = {
     'Every script is checked with "bash -n" before it is written. Install bash 4.4 or newer, or fix the PATH. With an older bash, such as the one in macOS, the check is skipped and the result says so.',
   ),
   CHK013: error(
-    'the check script may change its host',
-    'The commands in check.sh may only read, or write to its scratch directory. The compiler has found a command that is not on the list of such commands. This is a bug in plan, not in the inventory. Nothing was written. Please report it.',
+    'code that has to be read-only may change something',
+    'Outside its core, a script may only read, or write to its own working files, and check.sh may change nothing at all. The compiler has found a command that is not on the list of such commands. This is a bug in plan, not in the inventory. Nothing was written. Please report it.',
   ),
   BUN001: error(
     'file cannot be read',

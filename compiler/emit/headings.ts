@@ -1,5 +1,5 @@
 // Writes and parses the headings above the functions of a generated script. There are three levels:
-// - the chapter, such as Steps or Checks
+// - the chapter, such as Core
 // - the module, which is a folder of templates/functions/
 // - the source file
 // A module or file can appear in several chapters. Its introduction is printed only the first time.

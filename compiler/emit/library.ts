@@ -87,7 +87,9 @@ const converters: Readonly<Record<string, (path: string, orchestrator: Orchestra
   },
   '.sql': (path) => {
     const { name, comment, code } = splitCommentFromCode(path, '--');
-    const text = `${indent(code)}\nSQL`;
+    // The bash function query_with_timeout makes a session read-only unless it finds this mark.
+    const mark = /^# Writes: /mu.test(comment) ? '/* writes */\n' : '';
+    const text = `${indent(mark + code)}\nSQL`;
     // SQL without parameters becomes a bash variable instead of a function, because reading a variable starts no
     // process and cannot fail.
     return /:'\w+'/u.test(code)
@@ -110,6 +112,11 @@ function splitCommentFromCode(path: string, marker: string) {
       .join(''),
     code: lines.slice(start).join('\n').trim(),
   };
+}
+
+/** Returns the text of NAME.jq, with the files that it includes. It must be the same on both orchestrators. */
+export function loadJqProgram(name: string): string {
+  return inlineJqIncludes(`include "${name}";\n`, 'swarm');
 }
 
 /** Replaces each `include "NAME";` with the contents of NAME.jq, from any folder. Each file is inlined only once. */

@@ -2,6 +2,7 @@
 
 import { readdirSync, readFileSync } from 'node:fs';
 import { packageRoot } from '../package/root.ts';
+import { digestSource } from '../package/source.ts';
 import type { Role } from '../plan/ir.ts';
 import { getJobName, roles } from '../plan/jobs.ts';
 import { loadLibraryModules, loadMonitoringFunctions } from './library.ts';
@@ -73,11 +74,15 @@ export function loadTemplates() {
     readme: read('readme.md.hbs'),
     review: read('review.md.hbs'),
     audit: read('audit.md.hbs'),
+    /** The examples of each rule that can lose data, from which the audit's tables are made. */
+    rules: listFiles('rules/').map((name) => read(`rules/${name}`)),
     reviewPage: read('review.html.hbs'),
     /** The template of AUDIT.html, and the extra CSS for AUDIT.html and REVIEW.html. */
     auditPage: read('audit.html.hbs'),
     reviewStyle: read('review.css'),
     reviewScript: read('review.sh'),
+    /** Identifies these templates, and the compiler that renders them. */
+    sourceDigest: digestSource(),
   } as const;
 }
 

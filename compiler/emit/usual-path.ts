@@ -52,6 +52,9 @@ export function listExpectedConditions(main: string): readonly string[] {
   return main.match(/(?<=^ *# When: ).*/gmu) ?? [];
 }
 
+/** The bash functions with which a job's script begins its work, in the order in which a recovery first runs them. */
+export const entryPoints = 'preflight; make_and_show_restore_plan; apply; guard_phase\n';
+
 /**
  * Returns the functions that the bash code in the argument `start` calls, directly or indirectly. Branches marked
  * `# Rarely:` are skipped. The functions are in the order of their first call.

@@ -275,7 +275,7 @@ export const hostObject = defineStrictObject({
   zone: makeOptional(
     defineZoneField({
       description:
-        'The rack, room or region whose hosts can fail together. "plan quorum" shows what its loss does, and --lost accepts its name. No script depends on it.',
+        'The rack, room or region whose hosts can fail together. "plan quorum" shows what its loss does, and --lost accepts its name. recover.sh asks about lost hosts by zone.',
       examples: ['frankfurt'],
     }),
   ),

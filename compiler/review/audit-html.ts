@@ -7,32 +7,42 @@ import { escapeHtml } from '../emit/runbook/inline.ts';
 import { buildContentSecurityPolicy, convertPageToHtml } from '../emit/runbook/page.ts';
 import type { Templates } from '../emit/templates.ts';
 import { memoize } from '../text/memoize.ts';
+import { type CorePart, getCoreAnchor } from './core-parts.ts';
 import type { CodePart, PartCode, Piece } from './portions.ts';
 import { locateSections } from './sections.ts';
 
 /**
- * A pane in AUDIT.html that opens when the reader follows a link. It shows a script's own code, the shared runtime, or
- * the functions of one library folder.
+ * A pane in AUDIT.html that opens when the reader follows a link. It shows a part of the core, a script's own code, the
+ * shared runtime, or the other functions of one library folder.
  */
 interface Panel {
   readonly title: string;
   /** The introduction of the library folder that the code comes from, or an empty string. */
   readonly introduction: string;
-  readonly pieces: readonly Piece[];
+  readonly pieces: readonly Pick<Piece, 'name' | 'text' | 'file'>[];
 }
 
-/**
- * Renders AUDIT.html from the audit's Markdown. The argument `scripts` has the text of every script that the Markdown
- * links to.
- */
+interface AuditedCode {
+  /** The text of every script that the audit links to, by path. */
+  readonly scripts: ReadonlyMap<string, string>;
+  readonly parts: readonly PartCode[];
+  readonly core: readonly CorePart[];
+}
+
+/** Renders AUDIT.html from the audit's Markdown. */
 export function emitAuditHtml(
   title: string,
   markdown: string,
-  scripts: ReadonlyMap<string, string>,
-  parts: readonly PartCode[],
+  { scripts, parts, core }: AuditedCode,
   templates: Templates,
 ): string {
-  const panels = listCodePanels(parts);
+  const inCore = new Set(core.flatMap(({ functions }) => functions.map(({ text }) => text)));
+  const panels = [
+    ...core.map(createCorePanel),
+    ...listCodePanels(parts)
+      .map((panel) => ({ ...panel, pieces: panel.pieces.filter(({ text }) => !inCore.has(text)) }))
+      .filter(({ pieces }) => pieces.length > 0),
+  ];
   const shared = new Set(panels.flatMap(({ pieces }) => pieces.map(({ name }) => name)));
   const mainSections = new Map<string, Piece>();
   const targets = new Set<string>();
@@ -79,6 +89,18 @@ export function emitAuditHtml(
   });
 }
 
+function createCorePanel({ title, functions }: CorePart): Panel {
+  return {
+    title: `Core: ${title}`,
+    introduction: '',
+    pieces: functions.map((each) => ({
+      name: getCoreAnchor(each),
+      text: each.text,
+      file: `# == ${each.path}`,
+    })),
+  };
+}
+
 function listCodePanels(parts: readonly PartCode[]): Panel[] {
   const list = ({ unheaded, modules }: CodePart, scope: string) => [
     ...unheaded.map((piece) => ({ title: `The ${piece.name}`, introduction: '', pieces: [piece] })),
@@ -120,7 +142,7 @@ const splitAtPossibleCalls = memoize((line) => {
  * are highlighted. The style sheet adds line numbers.
  */
 function formatCodeAsHtml(
-  { name, text }: Piece,
+  { name, text }: Pick<Piece, 'name' | 'text'>,
   shared: ReadonlySet<string>,
   targets: ReadonlySet<string>,
 ) {

@@ -9,6 +9,7 @@ import type { Plan, Role, Script } from '../plan/ir.ts';
 import { getJobName } from '../plan/jobs.ts';
 import { pluralize } from '../text/pluralize.ts';
 import { listPreflightChecks } from './checks.ts';
+import { type CorePart, getCoreAnchor } from './core-parts.ts';
 import { getChangeKey, mergeChanges } from './part-changes.ts';
 import { indexFunctions } from './paths.ts';
 import type { CodePart, PartCode, Piece } from './portions.ts';
@@ -33,6 +34,7 @@ interface Review {
   /** The text of each script that the audit shows as an example of its kind, by path. */
   readonly scripts: ReadonlyMap<string, string>;
   readonly parts: readonly PartCode[];
+  readonly core: readonly CorePart[];
 }
 
 type ListedChange = SummaryChange & { readonly path: string };
@@ -52,16 +54,34 @@ export function buildAuditView(review: Review) {
     reattach: findPath('reattach'),
     promote: findPath('promote'),
   };
-  const planView = buildPlanView(review.plan);
   return {
-    ...planView,
+    ...buildPlanView(review.plan),
     paths,
-    hasStartGuards: planView.swarm && planView.hasReturningServers,
+    core: review.core.map(describeCorePart),
     usualTotal: total('usual'),
     otherTotal: total('rest'),
     parts: listNonEmptyAuditParts(review).map((part) => ({
       ...describeAuditPart(part.part, review),
       ...describeCodeToRead(part),
+    })),
+  };
+}
+
+/** Returns one part of the core, with its functions grouped by the script that first calls them. */
+function describeCorePart(
+  { title, functions, lines }: CorePart,
+  index: number,
+  all: readonly CorePart[],
+) {
+  return {
+    title,
+    anchor: toAnchor(`Core: ${title}`),
+    lines: formatWithCommas(lines),
+    total: formatWithCommas(all.slice(0, index + 1).reduce((sum, part) => sum + part.lines, 0)),
+    scripts: [...Map.groupBy(functions, ({ path }) => path)].map(([path, listed]) => ({
+      path,
+      pane: listed[0] && getCoreAnchor(listed[0]),
+      code: listed.map(({ text }) => text).join('\n\n'),
     })),
   };
 }

@@ -34,6 +34,7 @@ export function buildClusterView(plan: Plan) {
     offHost: [code(planView.backup.offHost)],
     clients: cluster.hosts.some(({ mode }) => mode === 'client'),
     apiUrl: apiUrl(cluster.api, host),
+    tls: cluster.api.scheme === 'https' && cluster.api,
     hostRows: cluster.hosts.map((each) => buildHostRow(each, zones.length > 0)),
     zones,
     settings,

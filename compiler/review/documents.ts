@@ -9,9 +9,11 @@ import type { Plan } from '../plan/ir.ts';
 import { emitAuditHtml } from './audit-html.ts';
 import { buildAuditView } from './audit-view.ts';
 import { buildClusterView } from './cluster-view.ts';
+import { divideCore } from './core-parts.ts';
 import { assignCodeToAuditParts } from './portions.ts';
 import type { ScriptKind } from './reading-list.ts';
 import { describeAuditParts } from './review-parts.ts';
+import { buildRuleTable } from './rule-tables.ts';
 import { selectExampleScripts, summarizeChanges } from './summary.ts';
 
 export function emitReviewDocuments(
@@ -29,10 +31,14 @@ export function emitReviewDocuments(
   const summary = summarizeChanges(examples, (path) => scripts.get(path) ?? null);
   const parts = assignCodeToAuditParts(kinds, summary, describeAuditParts(plan));
   const review = render(templates.review, { ...buildClusterView(plan), title });
-  const audit = render(templates.audit, {
-    ...buildAuditView({ plan, emitter, summary, examples, scripts, parts }),
+  const core = divideCore(kinds, summary);
+  const auditView = {
+    ...buildAuditView({ plan, emitter, summary, examples, scripts, parts, core }),
+    rules: templates.rules.map(buildRuleTable),
     title,
-  });
+  };
+  // The page shows the code in panes of its own, where each call is a link.
+  const renderAudit = (hasPanes: boolean) => render(templates.audit, { ...auditView, hasPanes });
   const style = `${templates.runbookStyle}${templates.reviewStyle}`;
   return Object.entries({
     'REVIEW.md': review,
@@ -42,8 +48,8 @@ export function emitReviewDocuments(
       policy: buildContentSecurityPolicy(style),
       body: { html: convertPageToHtml(review) },
     }),
-    'AUDIT.md': audit,
-    'AUDIT.html': emitAuditHtml(title, audit, scripts, parts, templates),
+    'AUDIT.md': renderAudit(false),
+    'AUDIT.html': emitAuditHtml(title, renderAudit(true), { scripts, parts, core }, templates),
   }).map(([path, text]) => ({ path, mode: 0o644, text }));
 }
 

@@ -37,7 +37,7 @@ export function formatLock(
   };
   const paragraphs = [
     introduction,
-    `compiler ${plan.compiler}`,
+    `compiler ${plan.compiler}\ncompiler-source sha256:${templates.sourceDigest}`,
     listPlanValues(plan)
       .map(({ name, text }) => `${name} ${text}`)
       .join('\n'),

@@ -111,17 +111,21 @@ export function listFunctions({ unheaded, modules }: CodePart): readonly Piece[]
   return [...unheaded, ...modules.flatMap(({ functions }) => functions)];
 }
 
+export function isUsualKind({ paths }: ScriptKind, summary: ChangeSummary): boolean {
+  return paths.some(
+    (path) => isUnlistedUsualScript(path) || summary.usual.some((script) => script.path === path),
+  );
+}
+
 /** Splits one script of each kind into its own code and its functions, and notes whether a typical recovery runs it. */
 function splitExampleScripts(
   kinds: readonly ScriptKind[],
   summary: ChangeSummary,
 ): LocatedScript[] {
-  const isUsualPath = (path: string) =>
-    isUnlistedUsualScript(path) || summary.usual.some((script) => script.path === path);
   return kinds.map((kind) => {
     const [path = ''] = kind.paths;
     const sections = locateSections(kind.text);
-    return { kind, path, sections, isUsual: kind.paths.some(isUsualPath) };
+    return { kind, path, sections, isUsual: isUsualKind(kind, summary) };
   });
 }
 

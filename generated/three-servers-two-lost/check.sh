@@ -36,9 +36,9 @@ awk '/\r$/ { exit } /^main "\$@"$/ { whole = 1 } END { exit !whole }' "$0" || # 
 # Contents. Search for a heading to go there.
 #   ---- values       the values from the inventory. Everything below them is the same on every host
 #   ---- main         the list of preflight checks, and the list of steps. Start here
-#   #### Checks       what the usual path reads and requires. A review of that path can stop here
-#   #### Rarer paths  what only an unusual incident or a failure reaches
-#   #### Helpers      messages, options, waits and files, which all scripts share
+#   #### Core         the changes, guards and rules of the usual path, in the order in which they run
+#   #### Rarer core   the same for an unusual incident or a failure. A review can stop here
+#   #### Read-only    observing, waiting and printing. plan compile has checked that it changes nothing
 #   ---- runtime      the dry run, the lock, the log and error handling, which the scripts share
 #
 # Changes, by step. This script writes only to its scratch directory, which is in memory. plan compile verifies that.
@@ -223,7 +223,7 @@ show_restore_plan() {
 
 # ---- functions
 
-# #### Checks ##########################################################################################################
+# #### Core ############################################################################################################
 
 # ==== 4. Service ======================================================================================================
 # This machine's identity and credentials, and how its Control Plane is stopped and started. Each orchestrator has its
@@ -270,526 +270,22 @@ require_machine_id() {
   fi
 }
 
-# Exits unless --address names an address of this machine, and comes with --host.
-require_valid_address_option() {
-  local address="${OPTIONS[--address]}" translation
-  if [[ -z "${HOST}" ]]; then die 64 '--address needs --host' 'add --host HOST, to say which host this machine is'; fi
-  if ! is_own_address "${address}"; then
-    translation=$(print_nat_advice "${address}")
-    die 78 "this machine does not have the address ${address}" "use one of this machine's addresses (ip -o address). ${translation}"
-  fi
-}
-
-# Works out which of the inventory's hosts this machine is, by machine ID or else by IP address, and sets HOST. If
-# several hosts run on this machine, --host chooses one.
-identify_local_host() {
-  local matches translation
-  matches=$(get_hosts_by_machine_id)
-  if [[ -z "${matches}" ]]; then matches=$(get_hosts_by_address | sort -u | paste -sd ' '); fi
-  HOST="${OPTIONS[--host]:-${matches}}"
-  if [[ -z "${matches}" ]]; then
-    look_up_host "${ADDRESSES_OF["${HOSTS[0]}"]%% *}" >/dev/null # the cause may be that no name server answers
-    translation=$(print_nat_advice ADDRESS)
-    die 78 'this machine has an address that matches no host in this bundle' \
-      "run this on one of: ${HOSTS[*]}. If this is one of them at a new address, add --host HOST --address ADDRESS. ${translation}"
-  elif [[ "${HOST}" == *' '* ]]; then
-    die 64 "several hosts run on this machine: ${matches}" 'choose one with --host HOST'
-  elif ! is_listed "${HOST}" "${matches}"; then
-    die 78 "this machine is ${matches}, not ${HOST}" "run this on ${HOST}"
-  fi
-}
-
-get_hosts_by_machine_id() {
-  local host actual
-  local -a found=()
-  if [[ ! -r /etc/machine-id ]]; then return 0; fi
-  actual=$(</etc/machine-id)
-  for host in "${HOSTS[@]}"; do
-    if [[ "${MACHINE_ID_OF["${host}"]:-none}" == "${actual}" ]]; then found+=("${host}"); fi
-  done
-  echo "${found[*]}"
-}
-
-# Prints the hosts whose address belongs to this machine. Looks up names in parallel, in case DNS is down too.
-get_hosts_by_address() {
-  local own
-  # 127.0.1.1 counts as an address of this machine, because Debian resolves the machine's name to it.
-  own=$(
-    list_nat_addresses
-    ip -o address | awk '{ sub("/.*", "", $4); print $4 } END { print "127.0.1.1" }'
-  )
-  query_each_in_parallel "${HOSTS[*]}" print_host_if_at_addresses "${own}"
-}
-
-# Prints a host's name if the host has one of the given IP addresses.
-print_host_if_at_addresses() {
-  local addresses="$1" host="$2"
-  local ip_addresses
-  ip_addresses=$(query_each_in_parallel "${ADDRESSES_OF["${host}"]}" get_ip_addresses) || return
-  if has_match -xF "${addresses}" <<<"${ip_addresses}"; then echo "${host}"; fi
-}
-
-# == swarm/service.sh
-
-# Exits if Docker, which runs the Control Plane, is not installed.
-require_orchestrator_installed() { require_commands 'docker'; }
-
-# Prints running or stopped for this host's Control Plane.
-get_service_state() {
-  local containers
-  containers=$(get_control_plane_containers) || return
-  if [[ -n "${containers}" ]]; then echo running; else echo stopped; fi
-}
-
-# Prints the command that stops this host's Control Plane. It normally scales the service to 0, which needs a Swarm
-# leader. Without a leader it kills the container instead, because a leaderless Swarm restarts nothing.
-get_stop_command() {
-  local leader containers
-  leader=$(probe_swarm_leader)
-  containers=$(get_control_plane_containers)
-  if [[ "${leader}" == 'elected' || -z "${containers}" ]]; then
-    echo "docker service scale --detach ${SERVICE}=0"
-  else
-    echo "docker kill ${containers//$'\n'/ }"
-  fi
-}
-
-get_start_command() { echo "docker service scale --detach ${SERVICE}=1"; }
-
-# Exits unless the Control Plane's service has the inventory's data directory and ports. With the wrong ports, a healthy
-# cluster would look lost. With the wrong directory, the scripts could restore an outdated copy of the data.
-require_service_matches_inventory() {
-  local container service
-  container=$(get_latest_container)
-  if [[ -z "${container}" ]]; then
-    # The stopped container may have been pruned, so read the service's spec instead. That needs a Swarm manager with
-    # quorum. If the read fails, skip the check: phase 1 repeats it later, in require_startable_service.
-    service=$(probe_own_service) || return 0
-    container=$(jq_describe_planned_container -c <<<"${service}")
-  fi
-  require_container_matches_inventory "${container}"
-}
-
-# Prints "docker service inspect" for this host's Control Plane, without waiting for the Swarm to find a leader.
-probe_own_service() { with_timeout 3 'docker' service inspect "${SERVICE}"; } 2>/dev/null
-
-# Exits unless a container has the inventory's data directory and ports. The argument is its JSON from "docker inspect".
-require_container_matches_inventory() {
-  local container="$1"
-  local sources environment config
-  sources=$(jq -r '.Mounts[].Source' <<<"${container}")
-  if [[ "${sources}" != *'{{'* ]] && ! has_mount_covering_data_dir "${sources}"; then # skip paths with a Swarm template
-    die 78 "${SERVICE} does not mount ${DATA_DIR}, only: ${sources}" 'correct the inventory, and compile again'
-  fi
-  environment=$(jq -r '.Config.Env[]' <<<"${container}")
-  require_data_dir_matches_inventory "${container}" "${environment}"
-  config=$(get_config_path "${container}")
-  require_ports_match_inventory "${SERVICE}" "${environment}" "${config}"
-}
-
-# Exits if PGEDGE_DATA_DIR differs from the inventory's data directory. Checking the mounts is not enough: the data may
-# have moved within a mounted parent directory, and left an old copy at the inventory's path.
-require_data_dir_matches_inventory() {
-  local container="$1" environment="$2"
-  local path mounts actual planned
-  path=$(sed -n 's/^PGEDGE_DATA_DIR=//p' <<<"${environment}" | tail -n 1)
-  if [[ "${path}" != /* || "${path}" == "${DATA_DIR}" ]]; then return 0; fi
-  mounts=$(jq -c .Mounts <<<"${container}")
-  path=$(map_container_paths "${mounts}" <<<"${path}")
-  if [[ -z "${path}" || "${path}" == *'{{'* ]]; then return 0; fi
-  actual=$(realpath -m -- "${path}")
-  planned=$(realpath -m -- "${DATA_DIR}")
-  if [[ "${actual}" != "${planned}" ]]; then
-    die 78 "${SERVICE} keeps its data in ${path}, not in ${DATA_DIR}" 'correct the inventory, and compile again'
-  fi
-}
-
-# Exits if the Control Plane's ports differ from the inventory's. Its environment overrides its configuration file.
-require_ports_match_inventory() {
-  local subject="$1" environment="$2" config="$3"
-  local key variable port
-  local -A planned=([http.port]="${API_URL##*:}")
-  local -A purpose_of=([http.port]='its API' [etcd_server.client_port]='etcd' [etcd_server.peer_port]='its etcd peers')
-  if is_one_of "${HOST}" "${SERVERS[@]}"; then
-    planned+=([etcd_server.client_port]="${CLIENT_URL##*:}" [etcd_server.peer_port]="${PEER_URL##*:}")
-  fi
-  for key in "${!planned[@]}"; do
-    variable="PGEDGE_${key/./__}"
-    port=$(sed -n "s/^${variable^^}=//p" <<<"${environment}" | tail -n 1)
-    if [[ -z "${port}" && -f "${config}" ]]; then port=$(jq -Rsr "try fromjson.${key} | values" "${config}"); fi
-    if [[ -n "${port}" && "${port}" != "${planned["${key}"]}" ]]; then
-      die 78 "${subject} serves ${purpose_of["${key}"]} on port ${port}, not ${planned["${key}"]}" \
-        'correct the inventory, and compile again'
-    fi
-  done
-}
-
-# Prints the path on this host of a Control Plane container's configuration file, or nothing if there is none.
-get_config_path() {
-  local container="$1"
-  local path mounts
-  if [[ "${container}" != *'"-c'* && "${container}" != *'"--config-path'* ]]; then return 0; fi # avoids running jq
-  path=$(jq -r '.Args // [] | join("\n") | capture("(^|\n)(-c|--config-path)[=\n](?<path>[^\n]+)").path' <<<"${container}") || return
-  if [[ -z "${path}" ]]; then return 0; fi
-  mounts=$(jq -c '.Mounts // []' <<<"${container}") || return
-  map_container_paths "${mounts}" <<<"${path}"
-}
-
-# Succeeds if one of the given mount sources is the data directory, or a parent of it.
-has_mount_covering_data_dir() {
-  local sources="$1"
-  local data_dir source resolved
-  data_dir=$(realpath -m -- "${DATA_DIR}") || abort
-  while IFS= read -r source; do
-    resolved=$(realpath -m -- "${source:-/nonexistent}") || abort
-    if [[ "${data_dir}/" == "${resolved%/}/"* ]]; then return 0; fi
-  done <<<"${sources}"
-  return 1
-}
-
-require_service_stopped() {
-  local replicas state
-  if ! poll_until "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader; then
-    die_timed_out 'the Swarm has no leader, or Docker does not answer' \
-      "run ${PREPARE_SCRIPT} again; it keeps the work done so far"
-  fi
-  replicas=$(get_service_spec "${SERVICE}" .Mode.Replicated.Replicas)
-  state=$(get_service_state)
-  if [[ "${replicas}" != 0 || "${state}" != 'stopped' ]]; then
-    die 78 "${SERVICE} must be stopped, but is scaled to ${replicas} and its container is ${state}" \
-      "docker service scale --detach ${SERVICE}=0, then run this script again"
-  fi
-}
-
-# Prints `stopped` if another host's Control Plane is known to be stopped: its Swarm node is ready, and its service is
-# scaled to 0. Otherwise prints what was found, or `silent` if the service cannot be read.
-probe_remote_control_plane() {
-  local host="$1"
-  local replicas node_state
-  if ! replicas=$(probe_replicas "${SERVICE_OF["${host}"]}"); then
-    echo silent
-  elif [[ "${replicas}" != 0 ]]; then
-    echo "its replica count is ${replicas}"
-  elif node_state=$(probe_service_node_state "${SERVICE_OF["${host}"]}") && [[ "${node_state}" == 'ready' ]]; then
-    echo stopped
-  else
-    echo "its node is ${node_state:-silent}"
-  fi
-}
-
-# ==== 2. Addresses ====================================================================================================
-# A host may come back at a different address from the one in the inventory. The variables that contain addresses are
-# rewritten when a script starts, so all other functions, and the dry run's list of changes, use the current address.
+# ==== 1. Base =========================================================================================================
+# Messages, options, waits, tools and files. Nothing here knows about a cluster.
+# An error says what failed and what to do next. Every wait has a limit. Data is renamed, never deleted.
 #
-# Sets: FORMER_ADDRESS_OF, SAVED_ADDRESS_CHANGES
-# State in plan-recovery/, on disk or in etcd: addresses
+# Sets: BUNDLED_TOOLS_DIR, HEARTBEAT_PID, LAST_STATE, OPTIONS, PATH, PLAN_HEARTBEAT_FD, PLAN_TERMINAL_RELAY,
+#   PLAN_VERIFIED_TOOLS, WAIT_FACTOR
 
-# == translation.sh
-# Behind one-to-one NAT, a host's address is not on any of its network interfaces. To a script, that looks like the
-# wrong machine, or like a changed address. So the operator lists such addresses in /etc/plan-nat-addresses.
+# == time.sh
+# Every wait has a time limit, which --wait-factor multiplies for a slow disk or network. Callers pass the normal number
+# of seconds, and the functions in this file multiply it by WAIT_FACTOR.
 
-list_nat_addresses() {
-  local address
-  if [[ ! -r /etc/plan-nat-addresses ]]; then return 0; fi
-  while read -r address _ || [[ -n "${address}" ]]; do
-    if [[ "${address}" == [[:alnum:]]* ]]; then get_ip_addresses "${address}" || return; fi
-  done </etc/plan-nat-addresses
-}
-
-# Succeeds if a host name or address belongs to this machine, either on a network interface or through NAT.
-is_own_address() {
-  local address="$1"
-  local translated ip_addresses ip_address
-  if has_interface_with_address "${address}"; then return 0; fi
-  translated=$(list_nat_addresses) || abort
-  if [[ -z "${translated}" ]]; then return 1; fi
-  ip_addresses=$(get_ip_addresses "${address}") || abort
-  for ip_address in ${ip_addresses}; do
-    if is_listed "${ip_address}" "${translated}"; then return 0; fi
-  done
-  return 1
-}
-
-# Prints advice for an operator whose machine is behind NAT: add its address to /etc/plan-nat-addresses.
-print_nat_advice() {
-  local address="$1"
-  echo "If a router translates ${address} to this machine (NAT): echo ${address} | tee -a /etc/plan-nat-addresses"
-}
-
-# Exits unless this machine can connect to its own translated address (hairpin NAT). The scripts reach this host's API
-# and etcd at that address, but not every router supports such connections. If the connection is refused, tries the
-# API's port on loopback. If that port is closed too, the check passes, because the Control Plane is simply stopped.
-require_hairpin_nat() {
-  local port
-  port=$(probe_port "${API_URL}")
-  if [[ "${port}" == 'silent' ]] || { [[ "${port}" == 'refused' ]] && is_listening "127.0.0.1:${API_URL##*:}"; }; then
-    die 75 "this machine cannot reach itself at ${API_URL}, although /etc/plan-nat-addresses lists that address" \
-      "if ${HOST} has moved, correct that file. Otherwise enable hairpin NAT on the router, or run (until the next reboot): ip address add ${ADDRESS} dev lo"
-  fi
-}
-
-# ==== 4. Service ======================================================================================================
-
-# == swarm/power-cut.sh
-
-# Exits unless Docker's data directory is writable, and the Swarm certificate is valid according to the clock.
-# With the argument `force-new-cluster`, accepts an expired certificate if forcing a new Swarm cluster can renew it.
-# The directory's path comes from daemon.json: "docker info" needs a running Docker, and takes 20 s without a leader.
-require_usable_machine() {
-  local purpose="${1:-}"
-  local docker_root='' certificate
-  if [[ -f /etc/docker/daemon.json ]]; then
-    docker_root=$(jq -Rsr 'fromjson? | objects | ."data-root" | strings' /etc/docker/daemon.json)
-  fi
-  require_writable_directory "${docker_root:=/var/lib/docker}"
-  certificate="${docker_root}/swarm/certificates/swarm-node.crt"
-  if [[ "${purpose}" == 'force-new-cluster' ]] && can_renew_expired_swarm_cert "${certificate}"; then
-    warn "this node's Swarm certificate has expired; if the clock (date) is wrong, stop and set it first. Do not restart Docker or this machine: forcing a new Swarm cluster renews the certificate, but only while this manager is still running"
-    return
-  fi
-  require_clock_in_cert_validity "${certificate}" \
-    'if the time is wrong, set the clock (timedatectl), run systemctl restart docker, then run this script again. If the clock is right, do not restart Docker: see errors.md'
-}
-
-# Succeeds if the Swarm certificate has expired, but "docker swarm init --force-new-cluster" can still renew it. That
-# works only while this manager is still running, because Docker cannot restart a manager with an expired certificate. A
-# Swarm without a leader does not renew certificates by itself.
-can_renew_expired_swarm_cert() {
-  local certificate="$1"
-  local end now DOCKER_INFO
-  if ! is_certificate "${certificate}"; then return 1; fi
-  end=$(call_openssl x509 -noout -enddate -in "${certificate}") || abort
-  end=$(date -d "${end#*=}" +%s) || abort
-  now=$(date +%s) || abort
-  if ((now <= end)); then return 1; fi
-  load_docker_info || abort
-  is_true .Swarm.ControlAvailable <<<"${DOCKER_INFO}"
-}
-
-# Exits if a service's node.hostname constraint does not match this machine, because Swarm would not start the service
-# here. That happens when a machine is renamed. The argument is the output of "docker service inspect".
-require_placement_matches_host() {
-  local service="$1"
-  local constraints
-  if [[ "${service}" != *node.hostname* ]]; then return 0; fi
-  constraints=$(jq -r '.[0].Spec.TaskTemplate.Placement.Constraints[]?' <<<"${service}")
-  require_hostname_constraints_met "${constraints}"
-}
-
-# Exits if a node.hostname placement constraint does not match this machine's host name. Like Swarm, this ignores case.
-require_hostname_constraints_met() {
-  local constraints="$1"
-  local constraint wanted current node DOCKER_INFO="${DOCKER_INFO:-}"
-  if [[ -z "${DOCKER_INFO}" ]]; then load_docker_info; fi
-  current=$(get_docker_info .Name)
-  node=$(get_docker_info .Swarm.NodeID)
-  while IFS= read -r constraint; do
-    if [[ ! "${constraint// /}" =~ ^node\.hostname==(.+) ]]; then continue; fi
-    wanted="${BASH_REMATCH[1]}"
-    if [[ "${wanted,,}" == "${current,,}" ]]; then continue; fi
-    die 78 "${SERVICE} is constrained to the host name ${wanted}, but this machine is called ${current}, so it would not start" \
-      "run hostnamectl set-hostname ${wanted}; systemctl restart docker. Or, if the Swarm has a leader, keep the name and run: docker service update --detach --constraint-rm ${constraint@Q} --constraint-add node.id==${node} ${SERVICE}; then run this script again"
-  done <<<"${constraints}"
-}
-
-# == power-cut.sh
-# After a power cut, a wrong clock or a read-only disk can look like damaged data or a broken cluster. These checks
-# report the real cause first.
-
-# Exits unless the current time is within a certificate's validity period. Skips a certificate that cannot be read.
-require_clock_in_cert_validity() {
-  local certificate="$1" fix="$2"
-  local dates first last now
-  if ! is_certificate "${certificate}"; then return 0; fi
-  dates=$(call_openssl x509 -noout -dates -in "${certificate}" | cut -d = -f 2)
-  first=$(date -d "${dates%$'\n'*}" +%s)
-  last=$(date -d "${dates#*$'\n'}" +%s)
-  now=$(date +%s)
-  if ((now >= first && now <= last)); then return 0; fi
-  now=$(date -u '+%b %e %T %Y GMT')
-  die 78 "the clock says ${now}, but ${certificate} is valid from ${dates/$'\n'/ to }" "${fix}"
-}
-
-require_writable_directory() {
-  local directory="$1"
-  if [[ -d "${directory}" && ! -w "${directory}" ]]; then
-    die 78 "${directory} is read-only" \
-      "check its file system (findmnt -T ${directory@Q}, dmesg), and remount it read-write or reboot; then run this script again"
-  fi
-}
-
-# Exits unless this shell's limit on virtual memory (ulimit -v) is high enough for etcd, which maps about 10 GB.
-require_enough_virtual_memory() {
-  local limit
-  limit=$(ulimit -v)
-  if [[ "${limit}" != 'unlimited' ]] && ((limit < 16 * 1024 * 1024)); then
-    die 78 "this shell limits memory to ${limit} KiB of address space, which is too little for etcd" \
-      'run ulimit -v unlimited as root, then run this script again in that shell'
-  fi
-}
-
-# == swarm/docker.sh
-
-# Runs a Docker command, and retries it on failure, because a Swarm is unreliable for a minute after it loses managers.
-# A command is not repeated if it has taken effect despite its error. A permanent error, such as "not found", ends the
-# script. Such errors are recognized by their text, because Docker has no separate exit status for them.
-docker_retry() {
-  local error_file="${SCRATCH}/docker-error.${BASHPID}" limit="${DEADLINE_SWARM}"
-  local output error deadline now spec_before LAST_STATE reported=''
-  # Allow more time for --constraint-add, which pins a service to a manager that has just joined. The join of a manager
-  # in another region can block changes to the Swarm for minutes.
-  if is_one_of --constraint-add "$@"; then limit="${DEADLINE_JOIN}"; fi
-  spec_before=$(get_spec_before_update "$@") || return
-  deadline=$(get_deadline "${limit}") || return
-  until { output=$(docker_once "$@"); } 2>"${error_file}"; do
-    error=$(tail -n 1 -- "${error_file}") || return
-    now=$(get_uptime) || return
-    if grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
-      die 75 "docker $* failed: ${error}" 'check docker info, then run this script again'
-    elif ((now >= deadline)); then
-      die_timed_out "docker $* failed: ${error:-no answer}" \
-        'check docker info, then run this script again; if Docker hangs: systemctl restart docker'
-    fi
-    if [[ -z "${reported}" ]]; then
-      info "Retrying docker ${*:1:2} for up to $((limit * ${WAIT_FACTOR:-1})) s: ${error:-no answer}"
-    fi
-    reported='yes'
-    # "Out of sequence" only means that the Swarm has changed the same object at that moment, which soon passes.
-    if [[ "${error}" == *'update out of sequence'* ]]; then sleep 0.2; else sleep 3; fi
-    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" 'run systemctl restart docker here' \
-      'done|repeatable' probe_docker_command_effect "${spec_before}" "$@"
-    if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
-  done
-  if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
-}
-
-# Runs a Docker command without retries, for probes. The timeout allows for Docker's 20 s wait for a Swarm leader.
-docker_once() { with_timeout 30 'docker' "$@"; }
-
-# Caches the output of "docker info" in DOCKER_INFO, because that command can take 20 s while the Swarm has no leader.
-load_docker_info() { DOCKER_INFO=$(docker_retry info --format '{{json .}}'); }
-
-# Prints a value from the cached output of "docker info". The argument is a jq filter.
-get_docker_info() {
-  local filter="$1"
-  jq -r "${filter} // empty" <<<"${DOCKER_INFO}"
-}
-
-# Prints the IDs of the running containers of this host's Control Plane.
-get_control_plane_containers() { docker_retry ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
-
-# Prints the newest container of this host's service as JSON, or nothing if there is none.
-get_latest_container() {
-  local id container
-  for _ in 1 2 3 4 5; do # Swarm may replace the container between "ps" and "inspect"
-    id=$(docker_retry ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}")
-    if [[ -z "${id}" ]]; then return; fi
-    if container=$(docker_once inspect "${id}" 2>&1); then
-      jq -c '.[0]' <<<"${container}"
-      return
-    fi
-  done
-  die 75 "could not inspect container ${id}: ${container}" 'run this script again in a minute'
-}
-
-get_service_names() { docker_retry service ls --format '{{.Name}}'; }
-
-# Prints a value of a service's spec, given as a jq filter, or nothing.
-get_service_spec() {
-  local service="$1" filter="$2"
-  docker_retry service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
-}
-
-# Prints a Swarm service's replica count. Gives up after 3 s, rather than wait for the Swarm to find a leader.
-probe_replicas() {
-  local service="$1"
-  with_timeout 3 'docker' service inspect "${service}" | jq -ne 'input[0].Spec.Mode.Replicated.Replicas | numbers'
-} 2>/dev/null
-
-# Prints all Swarm nodes as a JSON array.
-get_swarm_nodes() {
-  local listing
-  local -a ids
-  listing=$(docker_retry node ls --quiet)
-  mapfile -t ids <<<"${listing}"
-  docker_retry node inspect "${ids[@]}"
-}
-
-# Prints `elected` if the Swarm has a leader, and otherwise `none`. Without a leader, "docker node ls" fails or hangs.
-probe_swarm_leader() {
-  local error status=0
-  local leaderless='does not have a leader|no elected cluster leader|deadline ?exceeded|code = (unavailable|canceled)'
-  local no_manager='not a swarm manager|swarm is encrypted|certificates have expired'
-  error=$(docker_once node ls --quiet 2>&1 >/dev/null) || status=$?
-  if ! has_valid_answer "^124 |^1 .*(${leaderless}|${no_manager})" "${status}" "${error}"; then
-    printf '%s\n' "${error}" >&2
-    return "${status}"
-  fi
-  if ((status == 0)); then echo elected; else echo none; fi
-}
-
-# Exits unless the Swarm has a leader.
-require_swarm_leader() {
-  if poll_until "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader; then return 0; fi
-  if [[ "${LAST_STATE}" != 'none' ]]; then
-    die 75 'could not ask Docker whether the Swarm has a leader' 'correct the error above, then run this script again'
-  fi
-  die_timed_out 'the Swarm has no leader, or Docker does not answer' \
-    'start its other managers or, if they are lost, run: docker swarm init --force-new-cluster; then run this script again'
-}
-
-# == swarm/repetition.sh
-# Decides whether to retry a Docker command after a timeout, when the command may have taken effect anyway. Most
-# commands are safe to repeat. The exceptions are:
-# - service update --force, which would restart the service again
-# - service update --constraint-add, which would add a duplicate
-# - service update --mount-add, after which a lost server's service would never start when the server returns
-# - swarm leave, node update --label-rm, service create and service rm, which fail the second time
-
-# Prints a service's current spec if the arguments are a "docker service update" that must not run twice. Otherwise
-# prints nothing. If the update times out, the caller compares the specs to learn whether it has taken effect.
-get_spec_before_update() {
-  local unrepeatable='^service update (.* )?--(force|constraint-add|mount-add) '
-  if [[ "$*" =~ ${unrepeatable} ]]; then
-    docker_retry service inspect "${*: -1}" | jq -c '.[0].Spec'
-  fi
-}
-
-# Checks a Docker command that has reported a failure. Prints `done` if it has taken effect anyway, or `repeatable` if
-# it may be run again.
-probe_docker_command_effect() {
-  local spec_before="$1" command="${*:2}" target="${*: -1}"
-  local is_done='false' name
-  if [[ -n "${spec_before}" ]]; then
-    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old') || return
-  elif [[ "${command}" == 'swarm leave '* ]]; then
-    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"') || return
-  elif [[ "${command}" =~ ^node\ update\ --label-rm\ ([^ ]+) ]]; then
-    name="${BASH_REMATCH[1]}"
-    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null') || return
-  elif [[ "${command}" =~ ^service\ create\ .*--name\ ([^ ]+) ]]; then
-    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false) || return
-  elif [[ "${command}" == 'service rm '* ]]; then
-    is_done=$(probe_service_existence "${target}" false true) || return
-  fi
-  case "${is_done}" in
-    true) echo 'done' ;;
-    false) echo repeatable ;;
-    *) return 1 ;;
-  esac
-} 2>/dev/null
-
-# Checks whether a Swarm service exists, and prints the word `if_present` or `if_absent`. Fails if Docker cannot tell.
-probe_service_existence() {
-  local service="$1" if_present="$2" if_absent="$3"
-  local error
-  if error=$(docker_once service inspect "${service}" 2>&1 >/dev/null); then
-    echo "${if_present}"
-  elif [[ "${error,,}" == *'no such service'* ]]; then
-    echo "${if_absent}"
-  else
-    return 1
-  fi
+# Terminates the latest job's whole process group, because older releases of uutils' timeout leave their program running.
+# Trusted: it signals only processes that this script has started.
+stop_latest_job_and_exit() {
+  kill -- "$!" "-$!" 2>/dev/null || true
+  exit 130
 }
 
 # ==== 5. State ========================================================================================================
@@ -804,79 +300,6 @@ probe_service_existence() {
 # == run-directory.sh
 # Each recovery has a directory on each host, RUN_DIR. These functions choose it and create it.
 
-# Succeeds if the named file exists in RUN_DIR. To learn how far a recovery has come, use get_recovery_state instead.
-has_recovery_file() {
-  local name="$1"
-  [[ -e "${RUN_DIR}/${name}" ]]
-}
-
-# Tells the operator that this script has nothing left to do, and exits with status 0.
-exit_already_done() {
-  if [[ -n "${PLAN_SCRATCH:-}" ]]; then exit 0; fi # the calling phase prints the message
-  if is_run_by_recover_sh; then info 'Already done'; else info "Already done. Next: ${NEXT}"; fi
-  exit 0
-}
-
-# Succeeds if this bundle may continue the recovery with the given ID. The recovery must have begun on RECOVERY_HOST,
-# with this bundle or with one that differs only in its timeouts. Such bundles have different IDs (PLAN), so they are
-# recognized by PLAN_FAMILY: a digest that ignores timeouts, and is part of every new recovery ID.
-is_recovery_of_this_bundle() {
-  local recovery_id="$1"
-  [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ ]] \
-    || [[ "${recovery_id}" =~ ^"${CLUSTER}-${RECOVERY_HOST}"-[0-9a-f]+-[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
-}
-
-# Lets a bundle that was recompiled with other timeouts continue the current recovery. Sets PLAN, this bundle's ID, to
-# the ID of the bundle that began the recovery, because the recovery's directory is named after that ID.
-use_bundle_id_of_current_recovery() {
-  local directory
-  directory=$(get_current_recovery_dir plan-recovery)
-  if [[ "${directory}" =~ -[0-9]+$ ]] && is_recovery_of_this_bundle "$(<"${directory}/id")"; then
-    directory="${directory##*/}"
-    PLAN="${directory%-*}"
-  fi
-}
-
-# Sets RUN_DIR to this bundle's highest-numbered recovery directory, plan-recovery/PLAN-N. If none exists, N is 1.
-select_latest_recovery_dir() {
-  local directory latest=1
-  use_bundle_id_of_current_recovery
-  for directory in "plan-recovery/${PLAN}"-*; do
-    if [[ "${directory#"plan-recovery/${PLAN}-"}" =~ ^[1-9][0-9]*$ ]] && ((BASH_REMATCH[0] > latest)); then
-      latest="${BASH_REMATCH[0]}"
-    fi
-  done
-  RUN_DIR="plan-recovery/${PLAN}-${latest}"
-}
-
-# Sets RUN_DIR to the directory of this host's most recent recovery. If another bundle began that recovery, or if there
-# is none, uses the highest-numbered recovery directory of this bundle instead.
-select_current_recovery_dir() {
-  use_bundle_id_of_current_recovery
-  RUN_DIR=$(get_current_recovery_dir plan-recovery)
-  if [[ "${RUN_DIR}" != "plan-recovery/${PLAN}"-* ]]; then select_latest_recovery_dir; fi
-}
-
-# Sets RUN_DIR to the directory for a new recovery, by adding 1 to the number at the end of its name.
-select_next_recovery_dir() { RUN_DIR="plan-recovery/${PLAN}-$((${RUN_DIR##*-} + 1))"; }
-
-# Exits unless any rollback on this host has finished, and any cluster that an unfinished recovery has restored is down.
-# Sets RUN_DIR for phase 1: to the latest recovery, or to a new one if the latest has already reached phase 4.
-select_recovery_dir_for_phase_1() {
-  local state
-  select_latest_recovery_dir
-  require_no_partial_rollback
-  if is_phase_4_interrupted && [[ -z "${OPTIONS[--from]:-}${OPTIONS[--incident]:-}" ]]; then exit_already_done; fi
-  if is_recovery_in_state started finished && load_credentials "${DATA_DIR}"; then
-    state=$(probe_server "${HOST}")
-    if [[ "${state}" == 'serving' ]]; then exit_already_done; fi
-    if is_recovery_in_state started; then require_restored_cluster_down; fi
-    warn "the cluster restored by recovery ${RUN_DIR##*-} is not serving. If a member is only restarting, wait for it instead of recovering again"
-  fi
-  if has_started_restored_cluster || is_recovery_abandoned; then select_next_recovery_dir; fi
-  if ((${OPTIONS[--incident]:-0} > ${RUN_DIR##*-})); then RUN_DIR="plan-recovery/${PLAN}-${OPTIONS[--incident]}"; fi
-}
-
 # Exits if the cluster that this recovery has restored is running on another server. The cluster then has quorum, so a
 # new recovery is unnecessary: the operator only has to wait for this host's Control Plane to start.
 require_restored_cluster_down() {
@@ -887,37 +310,6 @@ require_restored_cluster_down() {
       "run this script again in a minute. If ${SERVICE} stays down, check its log"
   fi
 }
-
-# Prints another server that is serving the restored cluster, or nothing. The argument names the recovery, as PLAN-N.
-find_server_in_restored_cluster() {
-  local name="$1"
-  local serving host published
-  local other_cluster='authentication failed|user name is empty|certificate|no such file'
-  probe_etcd_servers "${OTHER_SERVERS[*]}"
-  serving=$(get_other_servers_in_state serving)
-  for host in ${serving}; do
-    if ! published=$(ETCDCTL_ENDPOINTS="${CLIENT_URL_OF["${host}"]}" \
-      retry_once get_recovery_id_from_etcd 2>"${SCRATCH}/error"); then
-      # The restored cluster accepts this host's credentials, so a server that rejects them is in another cluster. Skip
-      # such a server. Skip it too if this host's credential files are missing.
-      if has_match -iE "${other_cluster}" "${SCRATCH}/error"; then continue; fi
-      die 75 "could not read whether etcd on ${host} belongs to the restored cluster: $(<"${SCRATCH}/error")" \
-        'run this script again in a minute'
-    elif [[ "${published%.*}" == "${name}" ]]; then
-      echo "${host}"
-      return
-    fi
-  done
-}
-
-# Succeeds if phase 4 was interrupted before it allowed this host's Control Plane to start. No other server can have
-# joined by then, so running phase 4 again is enough. No new recovery is needed.
-is_phase_4_interrupted() {
-  if ! is_recovery_in_state started || ! has_recovery_file id || has_finished_phase_4; then return 1; fi
-  [[ ! -d "${RUN_DIR%/*}/joined/$(<"${RUN_DIR}/id")" ]]
-}
-
-has_finished_phase_4() { has_recorded_step start; }
 
 # Exits unless any rollback that was begun on this host has finished.
 require_no_partial_rollback() {
@@ -939,650 +331,12 @@ require_no_unfinished_recovery() {
   done
 }
 
-# Extracts the recovery host from a recovery's name or ID, which has the form CLUSTER-HOST-DIGEST-N[.SUFFIX].
-get_host_of_recovery() {
-  local without_cluster="${1#"${CLUSTER}-"}"
-  printf '%s\n' "${without_cluster%-*-*}"
-}
-
-# Succeeds if the recovery in a directory has stopped halfway. That means that the old etcd data is set aside, but the
-# host has neither started with new data nor finished a rollback.
-is_unfinished_recovery_dir() {
-  local directory="$1"
-  local state
-  if [[ ! -e "${directory}/before/etcd" ]]; then return 1; fi
-  state=$(get_recovery_state "${directory}") || abort
-  if [[ "${state}" == 'cleared' ]]; then
-    # Check the host's data to see whether it has rejoined, because earlier releases left no marker file for that. The
-    # recovery is unfinished if the host has no etcd WAL, or is still configured as a client.
-    [[ ! -d etcd/member/wal ]] || {
-      [[ -s generated.config.json ]] && is_true -Rs '[fromjson? | .etcd_mode?] == ["client"]' generated.config.json
-    }
-  else
-    is_one_of "${state}" restored rolling-back
-  fi
-}
-
-# Succeeds if the start guard lets this host's Control Plane start. The guard requires the directory joined/RECOVERY_ID,
-# which a server with old etcd data lacks. That directory is outside RUN_DIR, so that deleting RUN_DIR to free space
-# does not block the Control Plane.
-is_service_start_allowed() { [[ -d "plan-recovery/joined/${RECOVERY_ID}" ]]; }
-
-# Prints the ID of the recovery that restored this cluster, which is stored in the etcd key plan-recovery.
-get_recovery_id_from_etcd() { etcdctl_timed get --print-value-only plan-recovery; }
-
 # Exits if --incident names a different recovery than the one in RUN_DIR.
 require_matching_recovery_number() {
   local number="${RUN_DIR##*-}"
   if [[ "${OPTIONS[--incident]:-${number}}" != "${number}" ]]; then
     die 78 "the latest recovery is number ${number}, not ${OPTIONS[--incident]}" 'leave out --incident'
   fi
-}
-
-# == progress.sh
-# Works out how far a recovery has come on this host, from its record of finished steps.
-# Two facts count even if the record lacks them: the original data has been set aside, and the start guard is open. A
-# power cut can come between a change and its line in the record, and the record may have been deleted by accident.
-
-# Prints the state of the recovery in a directory. That is its stage (see get_recovery_stage), or one of these:
-#   quorum-intact   the recovery only replaces hosts of a cluster that has kept its quorum, so nothing was restored
-#   superseded      a later recovery has begun
-#   rolling-back    a rollback has begun
-#   rolled-back     the rollback has finished
-get_recovery_state() {
-  local RUN_DIR="$1"
-  local -A RECORDED
-  load_step_record || return
-  if [[ -n "${RECORDED['quorum-intact']:-}" ]]; then
-    echo quorum-intact
-  elif [[ -n "${RECORDED[superseded]:-}" ]]; then
-    echo superseded
-  elif [[ -n "${RECORDED[undo]:-}" || "${RUN_DIR##*/}" == *.undone* ]]; then
-    echo rolled-back
-  elif [[ -e "${RUN_DIR}/undone" ]]; then
-    echo rolling-back
-  else
-    get_recovery_stage "${RUN_DIR}"
-  fi
-}
-
-# Prints the furthest stage that the recovery in a directory has reached, even if it was rolled back or superseded.
-#   on the recovery host   none, begun, restored, started (the restored cluster may have accepted writes), finished
-#   on any other host      none, begun, cleared (the host has set its old etcd data aside), rejoined
-get_recovery_stage() {
-  local RUN_DIR="$1"
-  local -A RECORDED
-  load_step_record || return
-  if [[ -n "${RECORDED[verify]:-}" ]]; then
-    echo finished
-  elif [[ -n "${RECORDED[started]:-}${RECORDED[start]:-}" ]] || has_allowed_restored_etcd_start "${RUN_DIR}"; then
-    echo started
-  elif [[ -n "${RECORDED[reattach]:-}${RECORDED[join]:-}" ]] \
-    || [[ -n "${RECORDED['client-clear']:-}${RECORDED['client-restart']:-}" ]]; then
-    echo rejoined
-  elif [[ -n "${RECORDED[cleared]:-}" ]]; then
-    echo cleared
-  elif [[ -n "${RECORDED[restore]:-}${RECORDED[rewrite]:-}" || -e "${RUN_DIR}/before/etcd" ]]; then
-    echo restored
-  elif [[ -n "${RECORDED[prepare]:-}" ]] || has_any_file "${RUN_DIR}"/{id,before}; then
-    echo begun
-  else
-    echo none
-  fi
-}
-
-# Succeeds if this is the recovery host, and phase 4 has allowed its Control Plane to start. Two things must exist:
-#   joined/RECOVERY_ID   the directory that the start guard requires. Phase 4 creates it, but so does a rejoining host
-#   source               a file that only the recovery host has
-has_allowed_restored_etcd_start() {
-  local directory="$1"
-  [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
-}
-
-# Prints the directory of the latest recovery under plan-recovery/, whichever bundle began it, or nothing. Recoveries
-# are compared by modification time, because their numbers restart at 1 on a rebuilt recovery host.
-get_current_recovery_dir() {
-  local parent="$1"
-  local RUN_DIR current=''
-  local -A RECORDED
-  for RUN_DIR in "${parent}"/*-[0-9]*; do # avoids snapshots/, which may be a network mount that hangs
-    if [[ ! -e "${RUN_DIR}/id" ]]; then continue; fi
-    load_step_record || return
-    if [[ -n "${RECORDED[superseded]:-}" ]]; then continue; fi
-    if [[ -z "${current}" || "${RUN_DIR}/id" -nt "${current}/id" ]]; then current="${RUN_DIR}"; fi
-  done
-  printf '%s\n' "${current}"
-}
-
-# Succeeds if the recovery in RUN_DIR is in one of these states.
-is_recovery_in_state() {
-  local state
-  state=$(get_recovery_state "${RUN_DIR}") || abort
-  is_one_of "${state}" "$@"
-}
-
-# Succeeds if the recovery in RUN_DIR cannot be continued: it was rolled back or superseded, or restored nothing.
-is_recovery_abandoned() { is_recovery_in_state rolling-back rolled-back superseded quorum-intact; }
-
-# Succeeds if the furthest stage that the current recovery has reached, such as `restored`, is one of the arguments.
-has_recovery_stage() {
-  local stage
-  stage=$(get_recovery_stage "${RUN_DIR}") || abort
-  is_one_of "${stage}" "$@"
-}
-
-has_started_restored_cluster() { has_recovery_stage started finished; }
-
-# == steps.sh
-# The record of finished steps: the file `steps` in a recovery's directory. It lets an interrupted script continue.
-# Each line is `STEP TIME [RESULT]`, or `STEP forgotten` if the step has to run again. A later line replaces an earlier
-# one. A script that finishes is recorded under the name of its job, such as `restore`.
-
-# Succeeds if the record has the given step.
-has_recorded_step() {
-  local name="$1"
-  local -A RECORDED
-  load_step_record || abort
-  [[ -n "${RECORDED["${name}"]:-}" ]]
-}
-
-# Reads the record in RUN_DIR into RECORDED, which maps each step to `TIME [RESULT]`. The caller declares that array.
-load_step_record() {
-  local name='' entry
-  RECORDED=()
-  load_steps_of_earlier_release || return
-  if [[ ! -e "${RUN_DIR}/steps" ]]; then return 0; fi
-  # bash takes a read error for the end of the file, so cat has to tell the two apart.
-  if ! read -r _ 2>/dev/null <"${RUN_DIR}/steps"; then cat -- "${RUN_DIR}/steps" >/dev/null || return; fi
-  while read -r name entry || [[ -n "${name}" ]]; do
-    case "${entry}" in
-      '') ;; # a power cut has torn this line
-      [0-9]*) RECORDED["${name}"]="${entry}" ;;
-      *) RECORDED["${name}"]='' ;;
-    esac
-  done <"${RUN_DIR}/steps"
-}
-
-# Earlier releases left one file for each step, such as 05-remove-host-2-on-host-1.sh.done. Adds those steps to RECORDED.
-load_steps_of_earlier_release() {
-  local file name
-  local -A new_name_of=([clear]='client-clear' [restart]='client-restart' ['start-clients']='clients'
-    [returned]='reattach' [closed]='verify')
-  for file in "${RUN_DIR}"/{*.sh.done,started,cleared,joining,returned,closed,superseded,quorum-intact} \
-    "${RUN_DIR}"/{new-machine,new-node,deploying,from-backup}; do
-    if [[ ! -e "${file}" ]]; then continue; fi
-    name="${file##*/}"
-    if [[ "${name}" =~ ^([0-9]+-)?(.+)-on-"${HOST:-}"\.sh\.done$ ]]; then name="${BASH_REMATCH[2]}"; fi
-    RECORDED["${new_name_of["${name}"]:-${name}}"]=$(get_modification_time "${file}") || return
-  done
-}
-
-# ==== 4. Service ======================================================================================================
-
-# == credentials.sh
-
-# Exits unless this machine is the host that the script is meant for, and has that host's etcd credentials. Exports the
-# credentials for etcdctl.
-require_host_and_etcd_credentials() {
-  require_expected_host_and_tools
-  require_commands 'etcdctl'
-  require_own_etcd_credentials "${DATA_DIR}" "run this script on ${HOST}; on a new machine, run: bash recover.sh"
-}
-
-# Exits unless the etcd credentials in the data directory, or in an extracted backup, are this host's own. Exports the
-# credentials for etcdctl.
-require_own_etcd_credentials() {
-  local directory="$1" fix="$2"
-  local damage
-  damage=$(describe_damaged_credentials "${directory}")
-  if [[ -n "${damage}" ]]; then
-    require_intact_ca_certificate "${directory}"
-    die 78 "${damage}" "${fix}"
-  elif ! load_credentials "${directory}"; then
-    die 78 "${directory}/generated.config.json is missing or has no etcd credentials" "${fix}"
-  fi
-  if [[ "${ETCDCTL_USER%%:*}" != "host-${HOST}" ]]; then
-    die 78 "${directory} belongs to etcd user ${ETCDCTL_USER%%:*}, not host-${HOST}" \
-      "run this script on ${HOST}, with its own data directory"
-  fi
-}
-
-# Prints an error message if any credential file in a data directory is empty or truncated. The Control Plane does not
-# fsync these files, so a power cut soon after the host has joined can damage them.
-describe_damaged_credentials() {
-  local directory="$1"
-  local damaged
-  damaged=$(list_damaged_credential_files "${directory}") || return
-  if [[ -z "${damaged}" ]]; then return 0; fi
-  echo "the credentials in ${directory} are empty or incomplete (${damaged}), so the Control Plane cannot start here. A power cut soon after a join can cause this"
-}
-
-# Exits if ca.crt is the only damaged credential file. That case has a simple fix: copy the file from any other host.
-require_intact_ca_certificate() {
-  local directory="$1"
-  local damaged
-  damaged=$(list_damaged_credential_files "${directory}")
-  if [[ "${damaged}" == 'ca.crt' ]]; then
-    die 78 "${directory}/certificates/ca.crt is empty or incomplete" \
-      'copy certificates/ca.crt from another host of the cluster or from a backup archive, then run this script again'
-  fi
-}
-
-# Prints the names of the empty or truncated credential files in a data directory, separated by commas.
-list_damaged_credential_files() {
-  local directory="$1"
-  local file damaged=''
-  if ! has_generated_config "${directory}"; then return 0; fi
-  if is_file_truncated "${directory}/generated.config.json" '\}[[:space:]]*$'; then damaged='generated.config.json'; fi
-  for file in "${directory}"/certificates/{ca.crt,etcd-{user,server}.{crt,key}}; do
-    if is_file_truncated "${file}" '-----END [A-Z0-9 ]+-----'; then damaged+="${damaged:+, }${file##*/}"; fi
-  done
-  echo "${damaged}"
-}
-
-# Succeeds if a file is readable but cut short, which means that it lacks the given ending (a regular expression).
-is_file_truncated() {
-  local file="$1" ending="$2"
-  local text
-  [[ -r "${file}" ]] || return
-  IFS= read -rd '' text <"${file}" || true # stops at a NUL byte, which a power cut can leave in a file
-  [[ ! "${text}" =~ ${ending} ]]
-}
-
-# Exports the etcd credentials from a data directory for etcdctl. The password goes into the environment, because any
-# user can read a command line.
-load_credentials() {
-  local directory="$1"
-  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
-  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
-  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
-  export ETCDCTL_USER=''
-  if [[ ! -r "${directory}/generated.config.json" ]]; then return 1; fi
-  ETCDCTL_USER=$(jq -Rsr 'fromjson? | objects | select(.etcd_username and .etcd_password)
-    | "\(.etcd_username):\(.etcd_password)"' "${directory}/generated.config.json") || abort
-  [[ -n "${ETCDCTL_USER}" ]]
-}
-
-# Exits unless the etcd certificates are signed by the cluster's CA, are currently valid, and match their keys.
-require_valid_certificates() {
-  local directory="$1"
-  local name certified_key public_key fix
-  require_signed_certificate "${directory}" ca \
-    'copy certificates/ca.crt from another host of the cluster or from a backup archive, then run this script again'
-  for name in etcd-user etcd-server; do
-    fix=$(get_certificate_repair_advice "${directory}" "${name}")
-    require_signed_certificate "${directory}" "${name}" "${fix}"
-    certified_key=$(call_openssl x509 -noout -pubkey -in "${directory}/${name}.crt")
-    public_key=$(get_openssl_output pkey -pubout -in "${directory}/${name}.key")
-    if [[ -z "${certified_key}" || -z "${public_key}" ]]; then # if memory is low, openssl may print nothing
-      die 75 "could not read the public key of ${name}.crt and ${name}.key" 'check free -m, then run this script again'
-    elif [[ "${public_key}" != "${certified_key}" ]]; then
-      die 78 "${name}.key does not match ${name}.crt" "${fix}"
-    fi
-  done
-}
-
-# Prints advice on replacing a bad certificate and its key. It never suggests restoring a whole backup. That would
-# discard this host's newer etcd data, and the scripts refuse to restore while the cluster has quorum.
-get_certificate_repair_advice() {
-  local directory="$1" name="$2"
-  local record="${DATA_DIR}/plan-recovery/backup" archive=''
-  if ! is_one_of "${directory}" certificates "${DATA_DIR}/certificates"; then
-    echo "use another backup archive of ${HOST}"
-    return
-  fi
-  if [[ -r "${record}" ]]; then archive=$(sed -n 's/^file //p' -- "${record}") || return; fi
-  if [[ -n "${archive}" ]]; then
-    echo "take the certificate and its key from the last backup, as root: tar -xf ${archive@Q} -C ${DATA_DIR@Q} --backup=numbered certificates/${name}.crt certificates/${name}.key"
-  else
-    echo "copy ${name}.crt and ${name}.key from a backup archive of ${HOST} to ${DATA_DIR}/certificates. If there is no backup, run bash recover.sh on another server, and replace ${HOST}"
-  fi
-}
-
-# Exits unless a certificate has the CA's signature, and is valid now. The CA's own certificate is signed by itself.
-require_signed_certificate() {
-  local directory="$1" name="$2" fix="$3"
-  local verdict
-  verdict=$(get_openssl_output verify -check_ss_sig -CAfile "${directory}/ca.crt" "${directory}/${name}.crt")
-  if [[ "${verdict}" == *': OK' ]]; then return 0; fi
-  require_working_openssl
-  require_clock_in_cert_validity "${directory}/${name}.crt" 'set the clock (timedatectl), then run this script again'
-  die 78 "${name}.crt is not valid: ${verdict}" "${fix}"
-}
-
-# Exits unless openssl can generate a throwaway key. A broken openssl would make every certificate look invalid.
-require_working_openssl() {
-  local error
-  if ! error=$(openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 2>&1 >/dev/null); then
-    die 69 "could not check the certificates, because openssl fails here: ${error:0:500}" \
-      'correct the configuration of openssl (openssl.cnf), then run this script again'
-  fi
-}
-
-require_address_in_certificate() {
-  local directory="$1"
-  if ! is_certificate_valid_for "${directory}/etcd-server.crt" "${ADDRESS}"; then
-    die 78 "etcd-server.crt does not cover ${ADDRESS}" \
-      "put ${HOST}'s peer address first in the inventory, or take the right certificate and key from a backup archive. If ${HOST} has moved, add --address ${ADDRESS}"
-  fi
-}
-
-# Prints the SHA-256 of a CA certificate. This hash identifies the cluster, and is part of the join token in etcd.
-get_ca_fingerprint() {
-  local certificate="$1"
-  call_openssl x509 -in "${certificate}" -outform der | sha256sum | cut -d ' ' -f 1
-}
-
-# ==== 3. Cluster ======================================================================================================
-# Clients for etcd and the Control Plane's API, and a temporary etcd for reading and editing etcd data while the Control Plane is stopped or has no quorum.
-# Credentials reach a client through its environment or a file, never as an argument.
-#
-# Sets: ETCDCTL_ENDPOINTS, ETCD_PID, EXIT_HOOKS, HAS_LEADER_OF, KEY_ROOT, REVISION_OF, STATE_OF, VOTERS_OF
-
-# == members.sh
-
-# Calls one of etcd's HTTP endpoints. These work without quorum, because they need only a client certificate. etcdctl
-# fails without quorum, because it must log in, and a login needs quorum.
-etcd_http_request() {
-  local seconds="$1"
-  http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
-}
-
-# Asks the etcd member at a client URL whether it has a leader. Prints yes, no, or silent if there is no usable answer.
-probe_etcd_has_leader() {
-  local client_url="$1" seconds="${2:-2}"
-  local health
-  health=$(etcd_http_request "${seconds}" "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") \
-    || is_http_or_network_error || return
-  case "${health}" in
-    *'"health":"true"'*) echo yes ;;
-    *'RAFT NO LEADER'*) echo no ;;
-    *) echo silent ;;
-  esac
-}
-
-# Prints the voting members that an etcd member knows of, separated by commas. This asks the peer port, which answers
-# even without a leader.
-get_known_voters() {
-  local peer_url="$1" seconds="${2:-5}"
-  etcd_http_request "${seconds}" --http1.1 "${peer_url}/members" \
-    | jq -ner 'input | map(select(.isLearner | not) | .name // "" | sub("^$"; "(unstarted)"))
-        | select(length > 0) | join(",")' 2>/dev/null
-}
-
-# Prints an etcd member's current revision, read from its /metrics endpoint.
-get_revision_from_metrics() {
-  local client_url="$1" seconds="${2:-5}"
-  etcd_http_request "${seconds}" "${client_url}/metrics" \
-    | awk '$1 == "etcd_debugging_mvcc_current_revision" { printf "%.0f\n", $2; found = 1 } END { exit !found }'
-}
-
-# Prints an etcd member's revision, read from its peer port. This works even if the member has had no leader since it
-# started. Its client port does not answer in that state.
-get_revision_from_peer_port() {
-  local peer_url="$1" seconds="${2:-${DEADLINE_ETCD}}"
-  etcd_http_request "${seconds}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
-    | jq -ne 'input.header.revision | numbers' 2>/dev/null
-}
-
-# Prints the state of a server, from the first of its addresses that answers:
-#   serving                          it has a leader
-#   running REVISION VOTERS LEADER   its etcd answers, but shows no leader. REVISION may be `unknown`. LEADER is `no`
-#                                    if etcd reported "no leader", or `silent` if only its peer port answers
-#   uninitialized                    it has no data
-#   unreachable                      no port accepts a connection, which does not prove that it is off
-#   unknown                          a port is open, but there is no usable answer
-# The default connection timeout, 1.3 s, leaves time for TCP to retransmit one lost packet.
-probe_server() {
-  local host="$1" seconds="${2:-1.3}"
-  local addresses="${ADDRESSES_OF["${host}"]}" address api_url client_url peer_url listening
-  # If this host's IP address has changed, its certificate may not cover the new one yet, so probe it on loopback.
-  if [[ "${host}" == "${HOST}" ]] && has_own_address_changed; then addresses='127.0.0.1'; fi
-  for address in ${addresses}; do
-    api_url=$(get_url_with_address "${API_URL_OF["${host}"]}" "${address}") || return
-    client_url=$(get_url_with_address "${CLIENT_URL_OF["${host}"]}" "${address}") || return
-    peer_url=$(get_url_with_address "${PEER_URL_OF["${host}"]}" "${address}") || return
-    listening=$(get_listening_endpoints "${seconds}" "${api_url}" "${client_url}" "${peer_url}") || return
-    if [[ -n "${listening}" ]]; then
-      probe_server_at_urls "${api_url}" "${client_url}" "${peer_url}" || return
-      return
-    fi
-  done
-  echo unreachable
-}
-
-# Does the work of probe_server for one address with an open port. If etcd has not said whether it has a leader, the API
-# is asked too, because it serves only with quorum.
-probe_server_at_urls() {
-  local api_url="$1" client_url="$2" peer_url="$3"
-  local state api_state='silent'
-  state=$(probe_etcd_member "${client_url}" "${peer_url}") || return
-  if [[ "${state}" == 'unknown' || "${state}" == *' silent' ]]; then api_state=$(probe_api "${api_url}" 2) || return; fi
-  case "${api_state}:${state}" in
-    serving:* | uninitialized:unknown) echo "${api_state}" ;;
-    *) echo "${state}" ;;
-  esac
-}
-
-# Prints the state of one etcd member: `serving`, `running ...` or `unknown`, as described for probe_server. Every script
-# of a recovery, and triage.sh, judges a member with this probe. `seconds` optionally limits each request.
-probe_etcd_member() {
-  local client_url="$1" peer_url="$2" seconds="${3:-}"
-  local has_leader voters revision
-  has_leader=$(probe_etcd_has_leader "${client_url}" "${seconds}") || return
-  if [[ "${has_leader}" == 'yes' ]]; then
-    echo serving
-  elif voters=$(get_known_voters "${peer_url}" "${seconds}"); then
-    if [[ "${has_leader}" == 'silent' ]] || ! revision=$(get_revision_from_metrics "${client_url}" "${seconds}"); then
-      revision=$(retry_once get_revision_from_peer_port "${peer_url}" "${seconds}") || revision='unknown'
-    fi
-    echo "running ${revision} ${voters} ${has_leader}"
-  else
-    echo unknown
-  fi
-}
-
-# Probes servers in parallel. Stores the results by host in STATE_OF, REVISION_OF, VOTERS_OF and HAS_LEADER_OF.
-probe_etcd_servers() {
-  local servers="$1" seconds="${2:-}"
-  local answers host state revision voters has_leader
-  declare -gA STATE_OF=() REVISION_OF=() VOTERS_OF=() HAS_LEADER_OF=()
-  if [[ -z "${servers}" ]]; then return; fi
-  answers=$(query_each_in_parallel "${servers}" describe_server "${seconds}")
-  while read -r host state revision voters has_leader; do
-    STATE_OF["${host}"]="${state}"
-    REVISION_OF["${host}"]="${revision:-unknown}"
-    VOTERS_OF["${host}"]="${voters}"
-    # shellcheck disable=SC2034  # not every script reads it
-    HAS_LEADER_OF["${host}"]="${has_leader}"
-    debug "${host}: ${STATE_OF["${host}"]}, revision ${REVISION_OF["${host}"]}, voters ${VOTERS_OF["${host}"]:-unknown}"
-  done <<<"${answers}"
-}
-
-# Probes a server, and prints its name and state on one line, such as `host-2 serving`.
-describe_server() {
-  local seconds="$1" host="$2"
-  printf '%s ' "${host}"
-  probe_server "${host}" "${seconds}"
-}
-
-# Prints the other servers that were in the given state when they were last probed.
-get_other_servers_in_state() {
-  local state="$1"
-  local host
-  for host in "${OTHER_SERVERS[@]}"; do
-    if [[ "${STATE_OF["${host}"]:-}" == "${state}" ]]; then echo "${host}"; fi
-  done | paste -sd ' '
-}
-
-# ==== 2. Addresses ====================================================================================================
-
-# == new-addresses.sh
-# A host has "moved" if its IP address differs from the inventory's. Each script begins by putting the new addresses
-# into its address variables. The rest of the script can then ignore moves.
-#
-# A script learns of moves from --address, --moved, the API's list of hosts, and the file plan-recovery/addresses.
-# Each script saves the known moves in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
-
-# Updates the address variables of hosts whose IP address has changed. Reads the file plan-recovery/addresses, and then
-# the options --moved and --address, which override it. The file comes from the first given data directory that has it.
-load_new_addresses() {
-  local directory host former address move
-  local moves="${OPTIONS[--moved]:-}"
-  declare -gA FORMER_ADDRESS_OF=()
-  for directory in "$@"; do
-    if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
-    while read -r host former address; do
-      # Apply a saved move only if the inventory still has the old address. Otherwise the bundle is newer than the move.
-      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then set_host_address "${host}" "${address}"; fi
-    done <"${directory}/plan-recovery/addresses"
-    break
-  done
-  # shellcheck disable=SC2034  # only the scripts that save address changes read it
-  SAVED_ADDRESS_CHANGES=$(if has_any_address_changed; then list_address_changes; fi)
-  if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
-  for move in ${moves//,/ }; do
-    require_valid_new_address "${move%%=*}" "${move#*=}"
-    set_host_address "${move%%=*}" "${move#*=}"
-  done
-}
-
-require_valid_new_address() {
-  local host="$1" address="$2"
-  local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
-  if [[ -z "${known}" ]]; then
-    die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
-  elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
-    die 64 "${address} is not an IP address that other hosts can reach" "to list the addresses of ${host}, run there: ip -o address"
-  elif ! is_ip_address "${known%% *}"; then
-    die 64 "the inventory has a host name for ${host} (${known%% *}), not an IP address" \
-      "make that name resolve to ${address}, and leave ${host} out of --address and --moved"
-  elif ! is_same_ip_version "${address}" "${known%% *}"; then
-    die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
-  fi
-  # Reject an address of another machine. Two hosts with the same old address run on one machine, so they may share the
-  # new address too.
-  machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
-  for other in "${!ADDRESSES_OF[@]}"; do
-    other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
-    if [[ "${other_machine}" != "${machine}" ]] && is_listed "${address}" "${other_machine} ${ADDRESSES_OF["${other}"]}"; then
-      die 78 "${address} is, or was, the address of ${other}" "give ${host} an address of its own"
-    fi
-  done
-}
-
-# Replaces a host's address in every variable that contains it, and remembers the former address. Variables that this
-# script does not define are skipped.
-set_host_address() {
-  local host="$1" address="$2"
-  local current="${ADDRESSES_OF["${host}"]%% *}" name
-  local -a names=()
-  for name in ADDRESSES_OF API_URL_OF CLIENT_URL_OF PEER_URL_OF; do
-    if declare -p "${name}" &>/dev/null; then names+=("${name}[${host}]"); fi
-  done
-  if [[ "${host}" == "${HOST:-}" ]]; then names+=(ADDRESS API_URL CLIENT_URL PEER_URL); fi
-  if [[ "${host}" == "${RECOVERY_HOST:-}" ]]; then names+=(RECOVERY_{API,ETCD,MANAGER}); fi
-  for name in "${names[@]}"; do
-    if [[ -n "${!name:-}" ]]; then printf -v "${name}" '%s' "${!name/"${current}"/${address}}"; fi
-  done
-  FORMER_ADDRESS_OF["${host}"]="${FORMER_ADDRESS_OF["${host}"]:-${current}}"
-  if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
-}
-
-has_any_address_changed() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
-
-# Succeeds if a host's IP address differs from the inventory's.
-has_moved() {
-  local host="$1"
-  [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
-}
-
-# Succeeds if this host's certificates and configuration may have an old IP address: the host has moved, or --address is
-# given. --address counts even if it matches the inventory, because the inventory may be newer than those files.
-has_own_address_changed() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
-
-# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host whose IP address differs from the one in the inventory.
-list_address_changes() {
-  local moved_host
-  for moved_host in "${!FORMER_ADDRESS_OF[@]}"; do
-    echo "${moved_host} ${FORMER_ADDRESS_OF["${moved_host}"]} ${ADDRESSES_OF["${moved_host}"]%% *}"
-  done | sort
-}
-
-# ==== 3. Cluster ======================================================================================================
-
-# == api.sh
-
-# Calls the Control Plane API. Takes a timeout in seconds, followed by curl's arguments.
-api_request() {
-  local seconds="$1"
-  http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
-}
-
-# Prints the state of the API at a URL: serving, uninitialized (it belongs to no cluster yet), or silent (any other
-# answer, or none). /v1/version is not used for this, because it answers even without data or quorum.
-probe_api() {
-  local url="$1" seconds="${2:-5}"
-  local http_status
-  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || is_http_or_network_error \
-    || return
-  case "${http_status}" in
-    200) echo serving ;;
-    409) echo uninitialized ;;
-    *) echo silent ;;
-  esac
-}
-
-# == etcd-client.sh
-
-# Runs etcdctl with the default timeout.
-etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
-
-# Runs etcdctl with a timeout in seconds. On failure, saves etcdctl's arguments and the calling line numbers in a file.
-# exit_after_failed_query uses that file to name the failed request.
-etcdctl_within() {
-  local seconds="$1"
-  local limit status=0
-  seconds=$(add_time_for_name_lookup "${seconds}") || return
-  limit="$((seconds * ${WAIT_FACTOR:-1}))s"
-  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${limit}" --command-timeout "${limit}" "${@:2}" || status=$?
-  if ((status != 0)) && [[ -n "${SCRATCH:-}" ]]; then
-    printf '%s\n' "${BASH_LINENO[*]}" "${*:2}" >"${SCRATCH}/failed-etcd-request"
-  fi
-  return "${status}"
-}
-
-# Adds 10 s to a timeout if etcdctl's endpoint is a host name. The name lookup counts towards etcdctl's timeout, and
-# takes 5 s for each dead name server.
-add_time_for_name_lookup() {
-  local seconds="$1"
-  if [[ "${ETCDCTL_ENDPOINTS:-}" =~ //[0-9.-]*[A-Za-z][^/:]*:[0-9]+$ ]]; then seconds=$((seconds + 10)); fi
-  echo "${seconds}"
-}
-
-# Prints the prefix of all the Control Plane's etcd keys (its etcd_key_root), which is usually empty. To find the
-# prefix, this searches for the key that ends in /hosts/HOST.
-get_etcd_key_prefix() {
-  local suffix="/hosts/${HOST}"
-  local key
-  key=$(etcdctl_timed get --keys-only "${suffix}") || return
-  if [[ -z "${key}" ]]; then
-    key=$(etcdctl_timed get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
-  fi
-  printf '%s\n' "${key%"${suffix}"}"
-}
-
-# Caches the prefix of the Control Plane's etcd keys in KEY_ROOT, so that later reads need not look it up again.
-load_etcd_key_prefix() {
-  KEY_ROOT=$(retry_once get_etcd_key_prefix) || die_timed_out "etcd at ${RECOVERY_ETCD} does not answer" 'run this script again'
-}
-
-# Prints the Control Plane's value for an etcd key such as /databases/ID, or nothing. Decompresses large values.
-get_control_plane_etcd_value() {
-  local key="$1"
-  local root
-  root="${KEY_ROOT-$(get_etcd_key_prefix)}" || return
-  etcdctl_timed get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
 }
 
 # ==== 9. Restore ======================================================================================================
@@ -1620,38 +374,6 @@ require_installed_version_fits_backup() {
   require_version_fits_backup 'this machine' "${version}"
 }
 
-# Exits unless there is etcd data or a backup to restore, the inventory's backup matches any checksum given for it, and
-# --from agrees with any data that phase 2 has already restored.
-# The arguments come from the inventory. Sets BACKUP_FILE and CREDENTIALS_DIR, and sets SOURCE to what is restored:
-#   local      this host's etcd/, or BACKUP_FILE if there is one and it is newer
-#   backup     BACKUP_FILE
-#   restored   nothing, because phase 2 has already put a snapshot in place
-select_restore_source() {
-  local planned_source="$1" planned_file="$2" planned_sha256="$3"
-  SOURCE='local' BACKUP_FILE='' BACKUP_VOTERS='' CREDENTIALS_DIR="${DATA_DIR}"
-  if is_original_etcd_moved_aside; then
-    SOURCE='restored'
-    require_unchanged_restore_source
-    require_control_plane_still_stopped
-  elif is_own_data_requested; then
-    SOURCE='local'
-  elif [[ -n "${OPTIONS[--from]:-}" ]]; then
-    SOURCE='backup' BACKUP_FILE="${OPTIONS[--from]}"
-  elif has_recovery_file id && ! is_one_of "$(<"${RUN_DIR}/source")" "${DATA_DIR}/etcd" "${planned_file}"; then
-    SOURCE='backup' BACKUP_FILE=$(<"${RUN_DIR}/source") # the --from of an earlier attempt
-  elif [[ -n "${planned_file}" && "${planned_source}" == 'local' ]] && ! is_file_system_responding "${planned_file}"; then
-    warn "${planned_file} is ignored, because its file system does not respond"
-  elif [[ -n "${planned_file}" ]] && ! has_earlier_recovery_started_cluster; then
-    SOURCE="${planned_source}" BACKUP_FILE="${planned_file}"
-    require_matching_file_checksum "${planned_file}" "${planned_sha256}"
-  elif ! has_generated_config .; then
-    require_no_other_etcd_running
-    die_listing_available_backups "${DATA_DIR} contains no Control Plane data"
-  fi
-  # Rarely: a backup is restored
-  if [[ -n "${BACKUP_FILE}" ]]; then load_backup; fi
-}
-
 # Exits if etcd is running on another server, because restoring a backup here would then be wrong. That server has newer
 # data than any backup, and may already have been recovered. Only the peer ports are tested, because this machine has no
 # certificates with which to query etcd.
@@ -1666,17 +388,6 @@ require_no_other_etcd_running() {
         "on ${host}, run bash recover.sh. If that host has already been recovered, run this script again in a minute"
     fi
   done
-}
-
-# Succeeds if an earlier recovery with this bundle has started the Control Plane and was not rolled back. The snapshot
-# that the inventory names is then older than this host's data, and is no longer used.
-has_earlier_recovery_started_cluster() {
-  local RUN_DIR
-  for RUN_DIR in "plan-recovery/${PLAN}"-*; do
-    if has_recovery_file undone || has_recorded_step undo || has_recorded_step quorum-intact; then continue; fi
-    if has_started_restored_cluster; then return 0; fi
-  done
-  return 1
 }
 
 # Exits if phase 2 has already restored data, and --from now asks for something else.
@@ -1746,41 +457,6 @@ require_usable_restore_source() {
   fi
 }
 
-# Prints the revision of this host's data, whether or not its etcd is running. Prints nothing if the revision cannot be
-# read, for example because the data is damaged.
-get_own_revision() {
-  if [[ "${REVISION_OF["${HOST}"]}" == 'unknown' ]]; then echo "${FILE_REVISION}"; else echo "${REVISION_OF["${HOST}"]}"; fi
-}
-
-# Succeeds if --from names this host's etcd directory. That is how the operator chooses this host's data over a backup.
-is_own_data_requested() {
-  local path
-  if [[ -z "${OPTIONS[--from]:-}" ]]; then return 1; fi
-  path=$(realpath --canonicalize-missing --no-symlinks -- "${OPTIONS[--from]}") || abort
-  [[ "${path}" == "${DATA_DIR}/etcd" ]]
-}
-
-# Like list_backups, but highest revision first. Dates can mislead, because copying an old snapshot renews its date.
-list_backups_by_revision() { list_backups | sort -s -k 1,1nr; }
-
-# Exits because this host's etcd data cannot be used, and lists what could be restored instead.
-# Rarely: this host's data cannot be used
-die_listing_available_backups() {
-  local problem="$1"
-  local backups file_revision
-  backups=$(list_backups_by_revision)
-  file_revision=$(get_intact_database_revision)
-  die_offering_backups "${problem}" "${backups}" "${file_revision}"
-}
-
-# Exits unless there is room for the snapshot and the restored data, which can be far larger than a compressed backup.
-require_room_to_restore() {
-  local file_size snapshot_size
-  file_size=$(get_file_size "${BACKUP_FILE}")
-  snapshot_size=$(jq '.size // 0' "${SCRATCH}/backup/manifest.json")
-  require_free_space "${BACKUP_FILE}" "$((snapshot_size > file_size ? 2 * snapshot_size / file_size + 1 : 2))"
-}
-
 # Checks that every voting etcd member in the backup is either in the inventory or named in --fenced. Any other member
 # could still be running, because the inventory may be out of date.
 require_backup_voters_fenced() {
@@ -1802,69 +478,6 @@ require_usable_local_etcd_data() {
     die_listing_available_backups 'etcd/member/snap/db is damaged, or belongs to a different cluster than certificates/'
   fi
   require_free_space etcd 3 # a copy, the snapshot and the restored data
-}
-
-# Prints the revision of etcd's database file on this host. Prints nothing if the file is in use or damaged, or belongs
-# to another cluster.
-get_intact_database_revision() {
-  local database='etcd/member/snap/db' fingerprint facts
-  if [[ ! -f "${database}" || ! -s "${database}" ]] || is_file_locked "${database}"; then return 0; fi
-  if ! is_certificate certificates/ca.crt; then return 0; fi
-  fingerprint=$(get_ca_fingerprint certificates/ca.crt)
-  facts=$(get_snapshot_metadata "${database}")
-  jq --arg ca "${fingerprint}" 'select(.ca == $ca).revision' <<<"${facts}"
-}
-
-is_file_locked() {
-  local file="$1"
-  flock --shared --nonblock --conflict-exit-code 3 "${file}" true && return 1
-  has_exit_status 3 || abort
-}
-
-# ==== 5. State ========================================================================================================
-
-# == set-aside.sh
-# A recovery deletes no data. It moves the old files into the directory RUN_DIR/before, so a rollback can put them back.
-
-# Prints a digest of the names, inodes, sizes and modification times of the files in an etcd data directory. Renaming
-# the directory does not change the digest, but writing, replacing or deleting a file does.
-get_data_digest() {
-  local directory="$1"
-  if [[ -d "${directory}/member" ]]; then
-    find "${directory}/member" -ignore_readdir_race -type f -printf '%f %i %s %T@\n'
-  fi | sort | sha256sum
-}
-
-is_original_etcd_moved_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
-
-# Prints the current path of the original etcd directory, which this recovery may already have moved aside.
-get_original_data_dir() {
-  if is_original_etcd_moved_aside; then echo "${RUN_DIR}/before/etcd"; else echo etcd; fi
-}
-
-# ==== 7. Archives =====================================================================================================
-# Opens and verifies backups, which may be encrypted, compressed or on a share that hangs. A backup is used only once
-# it is known to be complete and to belong to this cluster.
-#
-# Sets: ARCHIVE_DIR
-# State in plan-recovery/, on disk or in etcd: snapshots
-
-# == share.sh
-# Detects a network share that hangs. Backups may be on such a share, and the outage may have taken it down too.
-
-# Fails if the file system of a path does not answer within 3 s. Check this before using a path on a share, where an
-# access could block forever. The path need not exist. The test reads the file system's statistics, because those are
-# never cached.
-is_file_system_responding() {
-  local path="$1"
-  local status=0 timed_out=124
-  with_timeout 3 stat -f -- "${path}" || status="$?"
-  ((status != timed_out))
-} >/dev/null 2>&1
-
-require_responding_file_system() {
-  local path="$1" fix="$2"
-  if ! is_file_system_responding "${path}"; then die 75 "the file system of ${path} does not respond" "${fix}"; fi
 }
 
 # ==== 6. Quorum =======================================================================================================
@@ -1892,7 +505,132 @@ require_valid_fenced_option() {
   done
 }
 
+# ==== 4. Service ======================================================================================================
+
+# == credentials.sh
+
+# Exits unless this machine is the host that the script is meant for, and has that host's etcd credentials. Exports the
+# credentials for etcdctl.
+require_host_and_etcd_credentials() {
+  require_expected_host_and_tools
+  require_commands 'etcdctl'
+  require_own_etcd_credentials "${DATA_DIR}" "run this script on ${HOST}; on a new machine, run: bash recover.sh"
+}
+
+# Exits unless the etcd credentials in the data directory, or in an extracted backup, are this host's own. Exports the
+# credentials for etcdctl.
+require_own_etcd_credentials() {
+  local directory="$1" fix="$2"
+  local damage
+  damage=$(describe_damaged_credentials "${directory}")
+  if [[ -n "${damage}" ]]; then
+    require_intact_ca_certificate "${directory}"
+    die 78 "${damage}" "${fix}"
+  elif ! load_credentials "${directory}"; then
+    die 78 "${directory}/generated.config.json is missing or has no etcd credentials" "${fix}"
+  fi
+  if [[ "${ETCDCTL_USER%%:*}" != "host-${HOST}" ]]; then
+    die 78 "${directory} belongs to etcd user ${ETCDCTL_USER%%:*}, not host-${HOST}" \
+      "run this script on ${HOST}, with its own data directory"
+  fi
+}
+
+# ==== 1. Base =========================================================================================================
+
+# == data-directory.sh
+
+# Exits unless the etcd data and credentials are writable, and contain no symlink or mount point.
+# A recovery moves the old data out of the way by renaming it, which is atomic only within one writable file system.
+require_movable_etcd_data() {
+  local path blockers
+  local -a renamed=(etcd certificates generated.config.json)
+  blockers=$(
+    for path in "${renamed[@]}"; do
+      if [[ -e "${path}" || -L "${path}" ]]; then find "${path}" -ignore_readdir_race -type l; fi
+    done
+    if [[ -L plan-recovery ]]; then echo plan-recovery; fi
+    get_mounts_blocking_rename
+  )
+  if [[ -n "${blockers}" ]]; then
+    die 78 "${DATA_DIR} has a symlink or mount point at: ${blockers}" \
+      'replace each of those paths with a real directory or file that has the same data'
+  fi
+  for path in . "${renamed[@]}"; do
+    if [[ -e "${path}" && ! -w "${path}" ]]; then
+      die 78 "${DATA_DIR}/${path} is read-only" 'make it writable; findmnt and lsattr show why it is read-only'
+    fi
+  done
+}
+
+# ==== 4. Service ======================================================================================================
+
+# == swarm/service.sh
+
+# Exits unless the Control Plane's service has the inventory's data directory and ports. With the wrong ports, a healthy
+# cluster would look lost. With the wrong directory, the scripts could restore an outdated copy of the data.
+require_service_matches_inventory() {
+  local container service
+  container=$(get_latest_container)
+  if [[ -z "${container}" ]]; then
+    # The stopped container may have been pruned, so read the service's spec instead. That needs a Swarm manager with
+    # quorum. If the read fails, skip the check: phase 1 repeats it later, in require_startable_service.
+    service=$(probe_own_service) || return 0
+    container=$(jq_describe_planned_container -c <<<"${service}")
+  fi
+  require_container_matches_inventory "${container}"
+}
+
+# Exits unless a container has the inventory's data directory and ports. The argument is its JSON from "docker inspect".
+require_container_matches_inventory() {
+  local container="$1"
+  local sources environment config
+  sources=$(jq -r '.Mounts[].Source' <<<"${container}")
+  if [[ "${sources}" != *'{{'* ]] && ! has_mount_covering_data_dir "${sources}"; then # skip paths with a Swarm template
+    die 78 "${SERVICE} does not mount ${DATA_DIR}, only: ${sources}" 'correct the inventory, and compile again'
+  fi
+  environment=$(jq -r '.Config.Env[]' <<<"${container}")
+  require_data_dir_matches_inventory "${container}" "${environment}"
+  config=$(get_config_path "${container}")
+  require_ports_match_inventory "${SERVICE}" "${environment}" "${config}"
+}
+
+# Exits if PGEDGE_DATA_DIR differs from the inventory's data directory. Checking the mounts is not enough: the data may
+# have moved within a mounted parent directory, and left an old copy at the inventory's path.
+require_data_dir_matches_inventory() {
+  local container="$1" environment="$2"
+  local path mounts actual planned
+  path=$(sed -n 's/^PGEDGE_DATA_DIR=//p' <<<"${environment}" | tail -n 1)
+  if [[ "${path}" != /* || "${path}" == "${DATA_DIR}" ]]; then return 0; fi
+  mounts=$(jq -c .Mounts <<<"${container}")
+  path=$(map_container_paths "${mounts}" <<<"${path}")
+  if [[ -z "${path}" || "${path}" == *'{{'* ]]; then return 0; fi
+  actual=$(realpath -m -- "${path}")
+  planned=$(realpath -m -- "${DATA_DIR}")
+  if [[ "${actual}" != "${planned}" ]]; then
+    die 78 "${SERVICE} keeps its data in ${path}, not in ${DATA_DIR}" 'correct the inventory, and compile again'
+  fi
+}
+
+require_service_stopped() {
+  local replicas state
+  if ! poll_until "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader; then
+    die_timed_out 'the Swarm has no leader, or Docker does not answer' \
+      "run ${PREPARE_SCRIPT} again; it keeps the work done so far"
+  fi
+  replicas=$(get_service_spec "${SERVICE}" .Mode.Replicated.Replicas)
+  state=$(get_service_state)
+  if [[ "${replicas}" != 0 || "${state}" != 'stopped' ]]; then
+    die 78 "${SERVICE} must be stopped, but is scaled to ${replicas} and its container is ${state}" \
+      "docker service scale --detach ${SERVICE}=0, then run this script again"
+  fi
+}
+
 # ==== 2. Addresses ====================================================================================================
+# A host may come back at a different address from the one in the inventory. The variables that contain addresses are
+# rewritten when a script starts, so all other functions, and the dry run's list of changes, use the current address.
+#
+# Sets: FORMER_ADDRESS_OF, SAVED_ADDRESS_CHANGES
+# State in plan-recovery/, on disk or in etcd: addresses
 
 # == former-addresses.sh
 # Finds etcd members and certificates that still use a host's old IP address after that address has changed.
@@ -1921,524 +659,59 @@ require_no_etcd_at_old_addresses() {
   fi
 }
 
-# Succeeds if a certificate is valid for a host name or an IP address.
-is_certificate_valid_for() {
-  local certificate="$1" address="$2"
-  local verdict check='-checkhost'
-  if [[ "${address}" =~ ^[0-9.]+$|: ]]; then check='-checkip'; fi
-  # Before OpenSSL 3.2, the exit status does not show a mismatch.
-  verdict=$(get_openssl_output x509 -noout "${check}" "${address}" -in "${certificate}") || abort
-  [[ "${verdict}" == *'does match'* ]]
-}
-
-# Succeeds if this host's IP address has changed, and its etcd certificate does not cover the new one.
-is_certificate_for_old_address() {
-  has_own_address_changed && ! is_certificate_valid_for certificates/etcd-server.crt "${ADDRESS}"
-}
-
-# ==== 7. Archives =====================================================================================================
-
-# == files.sh
-# Finds the files that the Control Plane needs outside its data directory, such as TLS certificates. They are taken from
-# this machine, or else from this host's backup archive.
-
-# Succeeds if a backup archive has been extracted, and can supply files that this machine lacks.
-has_archive_files() { [[ -n "${ARCHIVE_DIR:-}" ]]; }
-
-is_rehearsing_as_new_machine() { [[ -n "${NEW_MACHINE:-}" ]]; }
-
-# Prints the path at which a file can be read now: on this machine, or else in the extracted backup. Fails if neither
-# has it.
-find_file_locally_or_in_backup() {
-  local path="$1"
-  local archived="${ARCHIVE_DIR:-/nonexistent}/files${path}"
-  if ! is_rehearsing_as_new_machine && [[ -s "${path}" || (-e "${path}" && ! -e "${archived}") ]]; then
-    printf '%s\n' "${path}"
-  elif [[ -e "${archived}" ]]; then
-    printf '%s\n' "${archived}"
-  else
-    return 1
-  fi
-}
-
-# Exits if a file is missing both on this machine and in the backup. The argument `user` says what needs the file.
-require_file() {
-  local path="$1" user="$2"
-  if find_file_locally_or_in_backup "${path}" >/dev/null; then return; fi
-  if is_rehearsing_as_new_machine; then
-    die 78 "the backup does not contain ${path}, which ${user} needs" \
-      'put the file on this machine or list it in before.files in the inventory, take a backup, then run this script again'
-  fi
-  die 78 "${path}, which ${user} needs, is missing" 'copy it to this machine, then run this script again'
-}
-
-# Applies a jq filter to the backup's running.json, which describes the Control Plane that was running when the backup
-# was taken. Prints nothing if the backup lacks that file, as bare snapshots and archives of earlier releases do.
-get_backup_metadata() {
-  local filter="$1"
-  local record="${ARCHIVE_DIR:-${SCRATCH}/backup}/running.json"
-  if [[ -e "${record}" ]]; then jq -r "${filter} // empty" "${record}"; fi
-}
-
-# Checks that the API's TLS files exist and have not expired. With bad files, the API would fail to start or would
-# reject the scripts. Without this check, nobody would notice until phase 4, when the databases are already down.
-require_valid_api_certificates() {
-  local installed paths path file
-  if ! installed=$(list_tls_files); then
-    warn "could not list the TLS files of ${SERVICE}, so the script checks only the TLS files listed in the inventory or the backup"
-    installed=''
-  fi
-  paths=$(
-    printf '%s\n' "${API_TLS[@]}"
-    if has_archive_files; then get_backup_metadata '.tlsFiles[]'; fi
-    printf '%s\n' "${installed}"
-  )
-  while IFS= read -r path; do
-    if [[ "${path}" != /* ]]; then continue; fi
-    require_file "${path}" 'the API'
-    file=$(find_file_locally_or_in_backup "${path}")
-    if has_expired_certificate "${file}"; then
-      die 78 "the API certificate ${path} has expired" \
-        "correct the clock (date), or install a renewed certificate as ${path}; then run this script again"
-    fi
-  done <<<"${paths}"
-  if has_moved "${HOST}"; then require_api_cert_for_new_address "${paths}"; fi
-}
-
-# Succeeds if a certificate has expired. A file with several CA certificates never counts as expired, because the file
-# stays usable as long as one of them is valid.
-has_expired_certificate() {
-  local file="$1"
-  local count text
-  is_certificate "${file}" || return
-  count=$(awk '/BEGIN CERTIFICATE/ { count++ } END { print count + 0 }' "${file}") || abort
-  text=$(call_openssl x509 -noout -text -in "${file}") || abort
-  if ((count > 1)) && [[ "${text}" == *CA:TRUE* ]]; then return 1; fi
-  ! is_successful '^1 .*certificate will expire' call_openssl x509 -noout -checkend 0 -in "${file}"
-}
-
-# Exits if the API's certificate covers this host's old address but not its new one. The operator must then replace it,
-# because only the operator's CA can sign it. Any of the given TLS files could be that certificate, so the check passes
-# as soon as one file covers the new address.
-require_api_cert_for_new_address() {
-  local paths="$1"
-  local path file outdated=''
-  while IFS= read -r path; do
-    if [[ "${path}" != /* ]]; then continue; fi
-    file=$(find_file_locally_or_in_backup "${path}")
-    if is_certificate_valid_for "${file}" "${ADDRESS}"; then return 0; fi
-    if is_certificate_valid_for "${file}" "${FORMER_ADDRESS_OF["${HOST}"]}"; then outdated="${path}"; fi
-  done <<<"${paths}"
-  if [[ -n "${outdated}" ]]; then
-    die 78 "the API certificate ${outdated} does not cover ${ADDRESS}" \
-      "replace ${outdated} with a certificate that covers ${ADDRESS}, then run this script again"
-  fi
-}
-
-# ==== 4. Service ======================================================================================================
-
-# == swarm/installation.sh
-# How the Control Plane is installed on this host: its version and the files that it reads.
-
-# Translates paths inside a container, read from standard input, to paths on this host, using the container's mounts.
-map_container_paths() {
-  local mounts="$1"
-  jq -Rr --argjson mounts "${mounts}" '. as $path
-    | $mounts | map(select(.Destination as $target | "\($path)/" | startswith("\($target)/")))
-    | max_by(.Destination | length) | values | .Source + $path[(.Destination | length):]'
-}
-
-# Prints the newest container of this host's Control Plane as JSON, or nothing if there is none. Unlike
-# get_latest_container, this does not retry if Docker fails.
-inspect_own_container() {
-  local id
-  id=$(docker_once ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}") || return
-  if [[ -n "${id}" ]]; then docker_once inspect "${id}" | jq -c '.[0]'; fi
-}
-
-# Prints where the API's TLS files are on this host.
-list_tls_files() {
-  local container mounts config
-  container=$(inspect_own_container) || return
-  if [[ -z "${container}" ]]; then return 0; fi
-  mounts=$(jq -c '.Mounts // []' <<<"${container}") || return
-  config=$(get_config_path "${container}") || return
-  {
-    jq -r '.Config.Env[]?' <<<"${container}" | extract_tls_paths_from_env || return
-    if [[ -n "${config}" ]]; then list_tls_files_in_config "${config}"; fi
-  } | map_container_paths "${mounts}"
-}
-
-# == configured-files.sh
-# Finds the API's TLS files, whose paths are in the Control Plane's settings.
-
-# Reads NAME=VALUE lines, and prints the paths of the API's TLS files.
-extract_tls_paths_from_env() { sed -nE 's/^PGEDGE_HTTP__[A-Z]+_(CERT|KEY)=//p'; }
-
-# Prints the paths of the API's TLS files from a Control Plane configuration file, or nothing if that file is missing.
-list_tls_files_in_config() {
-  local config="$1"
-  if [[ ! -e "${config}" ]]; then return 0; fi
-  jq -r '.http | .ca_cert, .server_cert, .server_key, .client_cert, .client_key | strings' "${config}"
-}
-
-# ==== 3. Cluster ======================================================================================================
-
-# == etcd-server.sh
-
-# Starts a standalone etcd on a data directory, and makes it etcdctl's endpoint. The size limits are those of the
-# Control Plane's embedded etcd. The peer port listens only on loopback, so no member of the old cluster can connect.
-# Returns 1 if etcd exits; get_etcd_fatal_error then says why.
-start_temporary_etcd() {
-  local log_file="$1" directory="$2" listen_url="$3" client_url="$4"
-  local certificates="${ETCDCTL_CACERT%/*}" megabytes
-  local -a arguments=(
-    --data-dir "${directory}" --name "${HOST}" "${@:5}"
-    --listen-client-urls "${listen_url}" --advertise-client-urls "${client_url}"
-    --listen-peer-urls 'https://127.0.0.1:32380'
-    --trusted-ca-file "${certificates}/ca.crt"
-    --cert-file "${certificates}/etcd-server.crt" --key-file "${certificates}/etcd-server.key"
-    --peer-client-cert-auth --peer-trusted-ca-file "${certificates}/ca.crt"
-    --peer-cert-file "${certificates}/etcd-server.crt" --peer-key-file "${certificates}/etcd-server.key"
-    --quota-backend-bytes 8589934592 --max-txn-ops 2048 --max-request-bytes 10485760
-    --heartbeat-interval 20 --election-timeout 200
-  )
-  megabytes=$(du -sm -- "${directory}" | cut -f 1) || abort # a larger database needs a longer wait
-  log_change "etcd ${arguments[*]}"
-  etcd "${arguments[@]}" >"${log_file}" 2>&1 &
-  ETCD_PID="$!"
-  EXIT_HOOKS=(stop_temporary_etcd "${EXIT_HOOKS[@]}")
-  export ETCDCTL_ENDPOINTS="${client_url}"
-  wait_for "$((DEADLINE_ETCD + megabytes / 10))" "etcd, which logs to ${log_file}" \
-    'check that log for the cause' 'ready|exited|denied' probe_temporary_etcd
-  if [[ "${LAST_STATE}" == 'denied' ]]; then
-    die 78 "the data in ${directory} does not accept the password in generated.config.json" \
-      "use a backup archive of ${HOST}, which has both the data and its password: bash recover.sh --from FILE"
-  fi
-  [[ "${LAST_STATE}" == 'ready' ]]
-}
-
-# Prints the state of the temporary etcd: starting, ready, exited, or denied (it rejects the password).
-probe_temporary_etcd() {
-  local error
-  if [[ ! -d "/proc/${ETCD_PID}" ]]; then
-    echo exited
-  elif ! is_listening "${ETCDCTL_ENDPOINTS}"; then
-    echo starting
-  elif error=$(etcdctl_within "$((DEADLINE_ETCD / 3 + 1))" get plan-recovery 2>&1); then
-    echo ready
-  elif is_login_denied "${error}"; then
-    echo denied
-  else
-    debug "${error}"
-    return 1
-  fi
-}
-
-# Succeeds if an error from etcdctl means a wrong user or password. The text has to be matched, because etcdctl has no
-# separate exit status for that.
-is_login_denied() {
-  local error="$1"
-  [[ "${error}" == *'authentication failed'* ]]
-}
-
-# Stops the temporary etcd with SIGKILL, because SIGTERM takes 7 s while watchers are connected. Killing etcd is safe,
-# because it is built to survive crashes.
-stop_temporary_etcd() {
-  if [[ -z "${ETCD_PID:-}" ]]; then return 0; fi
-  kill -KILL "${ETCD_PID}" || true
-  wait "${ETCD_PID}" || true
-  ETCD_PID=''
-} 2>/dev/null
-
-# Exits if another process is using the ports that the temporary etcd needs.
-require_free_loopback_ports() {
-  local taken
-  taken=$(get_listening_endpoints 3 127.0.0.1:32379 127.0.0.1:32380)
-  if [[ -n "${taken}" ]]; then
-    die 75 "the temporary etcd needs ${taken}, where another process is listening" \
-      'stop that process (ss -ltnp lists it), then run this script again'
-  fi
-}
-
-# Restores a snapshot as a new cluster whose only member is this host. A random cluster token makes the cluster ID
-# differ from that of every earlier restore, even on a rebuilt machine.
-restore_snapshot() {
-  local file="$1" directory="$2"
-  local size cluster_token
-  local -a options=("${@:3}")
-  cluster_token="${PLAN}.$(openssl rand -hex 6)" || return
-  size=$(get_file_size "${file}") || return
-  # Skip the checksum test if the snapshot has already been verified. Also skip it for a raw copy of member/snap/db,
-  # which has no checksum. A raw copy is recognized by its size, a multiple of 512 bytes.
-  if ((size % 512 == 0)) || [[ -v IS_SNAPSHOT_VERIFIED ]]; then options=(--skip-hash-check "${options[@]}"); fi
-  run with_timeout "${DEADLINE_TRANSFER}" etcdutl snapshot restore "${file}" --data-dir "${directory}" \
-    --name "${HOST}" --initial-cluster "${HOST}=${PEER_URL}" --initial-advertise-peer-urls "${PEER_URL}" \
-    --initial-cluster-token "${cluster_token}" "${options[@]}"
-}
-
-# ==== 4. Service ======================================================================================================
-
-# == swarm/describe-planned-container.jq
-
-# Converts the output of "docker service inspect" to the fields that "docker inspect" would print for its container.
-# A service refers to a volume only by name, so this assumes that the volume is under /var/lib/docker/volumes.
-jq_describe_planned_container() {
-  jq '
-    .[0].Spec.TaskTemplate.ContainerSpec
-    | {
-        Args: (.Command[1:] + .Args),
-        Config: {Env: (.Env // [])},
-        Mounts: [.Mounts[]? | select(.Source) | {
-          Source: (if .Type == "volume" then "/var/lib/docker/volumes/\(.Source)/_data" else .Source end),
-          Destination: .Target
-        }]
-      }' "$@"
-}
-
-# ==== 8. Swarm ========================================================================================================
-# Gives the Swarm a leader again or creates a new one, and brings the other hosts back into it. A rollback restores
-# etcd's data, but does not undo these changes to the Swarm.
-#
-# Sets: MANAGER_COUNT_PID, STACK_SOURCE, SWARM_ACTION, SWARM_SETTINGS
-# State in plan-recovery/, on disk or in etcd: snapshots
-
-# == force-new-cluster.sh
-
-# Exits unless this machine manages a Swarm that has a leader and no other recovery in progress, or can safely force a
-# new Swarm cluster, or needs a new Swarm and has a stack file for it.
-# Sets SWARM_ACTION to what phase 1 must do to get a Swarm with a leader:
-#   keep      nothing
-#   force     run docker swarm init --force-new-cluster
-#   create    create an empty Swarm, if there is none, and deploy the stack file
-#   replace   leave the Swarm and create an empty Swarm, because this machine's address has changed
-choose_swarm_action() {
-  local node_state early_counts=''
-  load_docker_info
-  load_swarm_settings
-  node_state=$(get_docker_info .Swarm.LocalNodeState)
-  if [[ "${node_state}" == 'inactive' ]]; then
-    require_no_leftover_swarm_state
-    SWARM_ACTION='create'
-    # Rarely: this machine has no Swarm or no stack
-    require_usable_stack_file 'this machine is not in a Swarm'
-    report_new_swarm_settings
-    return
-  elif has_stale_swarm_address; then
-    SWARM_ACTION='replace'
-    # Rarely: this host has moved
-    require_usable_stack_file 'this machine needs a new Swarm because its address has changed'
-    report_new_swarm_settings
-    return
-  fi
-  require_swarm_manager
-  if wait "${MANAGER_COUNT_PID}"; then early_counts=$(<"${SCRATCH}/managers"); fi
-  SWARM_ACTION=$(get_swarm_action "${early_counts}")
-  if [[ "${SWARM_ACTION}" == 'force' ]]; then
-    require_safe_to_force_new_cluster
-    if can_prompt_operator; then return; fi # the confirmation prompt already warns of the restart
-    if is_run_by_recover_sh; then inform_once "Forcing a new Swarm cluster restarts this host's containers" && return; fi
-    warn "forcing a new Swarm cluster restarts this host's containers. Its databases stay down until etcd is back, so run phases 1 to 4 without a pause"
-  else
-    require_no_other_recovery_in_swarm
-    require_service_or_stack_file
-  fi
-}
-
-# Starts to count the Swarm's other managers in the background, for choose_swarm_action. The wait for a lost manager then
-# overlaps the wait for a lost etcd member, which shortens the outage.
-start_counting_managers() {
-  local DOCKER_INFO
-  { DOCKER_INFO=$(docker_once info --format '{{json .}}') && count_other_managers; } >"${SCRATCH}/managers" 2>/dev/null &
-  MANAGER_COUNT_PID="$!"
-}
-
-# Refuses to create a Swarm while the old Swarm's files exist. After --force-new-cluster has failed, Docker can report
-# no Swarm although those files are intact. A deliberate "docker swarm leave" would have deleted them.
-require_no_leftover_swarm_state() {
-  local docker_root
-  docker_root=$(get_docker_info .DockerRootDir)
-  if [[ -s "${docker_root}/swarm/docker-state.json" ]]; then
-    die 75 "Docker reports no Swarm, but ${docker_root}/swarm still has the files of a Swarm" \
-      "systemctl restart docker, then run this script again. Only if Docker still reports no Swarm, rename ${docker_root}/swarm. This script then creates a new Swarm"
-  fi
-}
-
-require_swarm_manager() {
-  local fields node_state is_manager error
-  local start_over='docker swarm leave --force, then run this script again: it creates a new Swarm and keeps the data'
-  fields=$(get_docker_info '.Swarm | "\(.LocalNodeState) \(.ControlAvailable) \(.Error // "")"')
-  read -r node_state is_manager error <<<"${fields}"
-  case "${node_state}:${is_manager}" in
-    active:true | pending:true) ;;
-    locked:*) die 78 "this machine's Swarm is locked" 'docker swarm unlock, then run this script again' ;;
-    pending:*)
-      die 75 'this machine is still connecting to its Swarm' \
-        "run this script again in a minute. If no manager is left: ${start_over}"
-      ;;
-    active:*)
-      die 78 'this machine is a Swarm worker' \
-        "on a manager: docker node promote. If no manager is left: ${start_over}"
-      ;;
-    *)
-      die 78 "this machine's Swarm is in state ${node_state}: ${error}" \
-        "check the clock (date), then systemctl restart docker. If that does not help: ${start_over}"
-      ;;
-  esac
-}
-
-# Prints `keep` if the Swarm has a leader or elects one, or `force` if it needs --force-new-cluster. The argument is
-# the result of start_counting_managers, or empty if that has failed. A majority is counted again, because waiting for a
-# leader would be futile if a manager has gone down since.
-get_swarm_action() {
-  local counts="$1"
-  local reachable others leader
-  if [[ -z "${counts}" ]] || is_manager_majority "${counts% *}" "${counts#* }"; then counts=$(count_other_managers); fi
-  read -r reachable others <<<"${counts}"
-  if ((others == 0)); then
-    leader=$(probe_swarm_leader)
-    if [[ "${leader}" == 'elected' ]]; then echo keep; else echo force; fi
-  elif ! is_manager_majority "${reachable}" "${others}"; then
-    echo force
-  else
-    wait_for "${DEADLINE_SWARM}" "a Swarm leader, with ${reachable} of the ${others} other managers up" \
-      'restart Docker on each manager. Or stop Docker on the other managers, so that this script forces a new Swarm cluster here' elected probe_swarm_leader
-    echo keep
-  fi
-}
-
-# Exits unless the Swarm has kept its quorum since phase 1. The Swarm can lose quorum a second time: a lost manager
-# returns, regains its vote, and then fails again.
-require_swarm_quorum() {
-  local counts reachable others
-  load_docker_info
-  counts=$(count_other_managers)
-  read -r reachable others <<<"${counts}"
-  if ! is_manager_majority "${reachable}" "${others}"; then
-    die 78 "the Swarm has lost quorum since phase 1: ${reachable} of its ${others} other managers are up" \
-      "run ${PREPARE_SCRIPT} again; it forces a new Swarm cluster and keeps the work done so far"
-  fi
-}
-
-# Succeeds if this machine is a Swarm manager that cannot reach enough other managers to form a majority.
-has_too_few_managers() {
-  local DOCKER_INFO counts
-  DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>/dev/null) || return 1 # require_swarm_leader reports that
-  is_true .Swarm.ControlAvailable <<<"${DOCKER_INFO}" || return 1
-  counts=$(count_other_managers) || abort
-  ! is_manager_majority "${counts% *}" "${counts#* }"
-}
-
-# Exits unless the Swarm has a leader and a majority of its managers. Without a working Swarm, the Control Plane cannot
-# update a database.
-require_working_swarm() {
-  if has_started_restored_cluster && has_too_few_managers; then
-    die 75 'the Swarm has lost its quorum again' \
-      'start its other managers, or wait a minute and run recover.sh again, which will force a new Swarm cluster'
-  fi
-  require_swarm_leader
-}
-
-# Prints how many of the other managers are reachable, and how many there are. This tests their ports, because for half
-# a minute after losing quorum, Docker still answers as if it had a leader.
-count_other_managers() {
-  local listing reachable
-  local -a other_managers
-  # shellcheck disable=SC2016  # a jq variable
-  listing=$(get_docker_info '.Swarm | .NodeID as $own
-    | [.RemoteManagers[]? | select(.NodeID != $own).Addr] | join(" ")') || return
-  read -ra other_managers <<<"${listing}"
-  reachable=$(get_listening_endpoints 1.3 "${other_managers[@]}" | wc -l) || return # allows for one lost packet
-  echo "${reachable} ${#other_managers[@]}"
-}
-
-# Succeeds if this manager and the other reachable managers together are a majority of the Swarm's managers.
-is_manager_majority() {
-  local reachable="$1" others="$2"
-  ((2 * (reachable + 1) > others + 1))
-}
-
-# Exits unless it is safe to force a new Swarm cluster: autolock is off, and the disk has room for a new Raft log.
-# On an autolocked Swarm, --force-new-cluster makes Docker leave the Swarm and remove every container on the machine.
-require_safe_to_force_new_cluster() {
-  local docker_root free=''
-  docker_root=$(get_docker_info .DockerRootDir)
-  if [[ -d "${docker_root}" ]]; then free=$(get_free_space "${docker_root}"); fi
-  if [[ -n "${free}" ]] && ((free < 200 * 1024)); then
-    die 75 "forcing a new Swarm cluster needs 200 MB, but ${docker_root} has $((free / 1024)) MB free" \
-      'make room, for example by truncating a container log, then run this script again'
-  elif [[ ! -r "${docker_root}/swarm/certificates/swarm-node.key" ]] \
-    || [[ ! -r "${docker_root}/swarm/docker-state.json" ]]; then
-    die 78 "cannot read the Swarm's state in ${docker_root}/swarm" \
-      'make sure that the Swarm is not autolocked, and force a new Swarm cluster yourself: docker swarm init --force-new-cluster; then run this script again'
-  elif has_match ENCRYPTED "${docker_root}/swarm/certificates/swarm-node.key"; then
-    die 78 'this Swarm is autolocked, so --force-new-cluster would remove every container' \
-      'if most managers are up, run: docker swarm update --autolock=false. If they are lost: docker swarm leave --force. Then run this script again'
-  fi
-}
-
-require_no_other_recovery_in_swarm() {
-  local own_node recoveries
-  own_node=$(get_docker_info .Swarm.NodeID)
-  recoveries=$(get_swarm_nodes | jq -r --arg own "${own_node}" '.[] | select(.ID != $own and .Status.State != "down")
-    | "\(.Spec.Labels["plan.recovery"] | strings) on node \(.ID)"')
-  if [[ -n "${recoveries}" ]]; then
-    die 78 "another host of this Swarm is being recovered: ${recoveries}" \
-      'finish the recovery on that host; if it is already over: docker node update --label-rm plan.recovery NODE'
-  fi
-}
-
-# Checks that the Control Plane's Swarm service is fully deployed, or else that there is a stack file to deploy it from.
-require_service_or_stack_file() {
-  local existing
-  existing=$(get_service_names)
-  if has_recorded_step deploying || ! is_listed "${SERVICE}" "${existing}"; then
-    SWARM_ACTION='create'
-    # Rarely: this machine has no Swarm or no stack
-    require_usable_stack_file "the Swarm has no complete stack with service ${SERVICE}"
-  fi
-}
-
-# Prints the options that make "docker swarm init --force-new-cluster" keep the Swarm's network settings, on one line.
-list_force_new_cluster_options() {
-  local docker_root="$1"
-  local address interface
-  address=$(get_docker_info .Swarm.NodeAddr)
-  if [[ -z "${address}" ]]; then address=$(get_advertise_address); fi
-  interface=$(get_address_behind_nat "${address}")
-  {
-    jq_force_new_cluster_addresses -r --arg address "${address}" --arg interface "${interface}" \
-      "${docker_root}/swarm/docker-state.json"
-    get_swarm_setting '{dataPathPort, addressPools, subnetSize}' | jq_swarm_init_options -r # Docker keeps the rest
-  } | paste -sd ' '
-}
-
-# Prints the IP address for Docker to advertise, because Docker accepts no host name. This host's name may resolve only
-# to loopback, as on Debian. In that case, prints the local address from which this machine reaches a server.
-get_advertise_address() {
-  local address ip_addresses ip_address
-  for address in "${ADDRESS}" "${SERVER_ADDRESSES[@]}"; do
-    ip_addresses=$(get_ip_addresses "${address}")
-    for ip_address in ${ip_addresses}; do
-      if [[ "${ip_address}" == 127.* && "${ip_address}" != "${ADDRESS}" ]]; then continue; fi
-      if [[ "${address}" == "${ADDRESS}" ]]; then
-        echo "${ip_address}"
-      else
-        get_source_address "${ip_address}"
-      fi
-      return
-    done
-  done
-  die 78 "${ADDRESS} resolves to no routable address" 'correct /etc/hosts, then run this script again'
-}
-
-# Prints the local IP address that this machine uses to reach the given IP address.
-get_source_address() {
-  local ip_address="$1"
-  ip -o route get "${ip_address}" | sed -n 's/.* src \([^ ]*\).*/\1/p'
-}
-
 # ==== 6. Quorum =======================================================================================================
+
+# == assess-server-probes.jq
+
+# Decides whether quorum is lost. Reads one line for each server: ID STATE VOTING_MEMBERS. Prints the
+# verdict, the servers on which it is based, and a phrase for the operator. For example:
+#   lost;host-1;1 of 3 voting members can run, 2 required
+jq_assess_server_probes() {
+  jq '
+    # The rule that decides whether quorum is lost, for phases 1 to 4 and triage.sh.
+    # watch.sh has its own version of the rule, and tests check that the two agree.
+    # The input lists every server as {id, state, voters}. `state` is a result of probe_server, or `startable` for a
+    # stopped member with intact data. `voters` is the list of voting members that the server reports, or null.
+    # Decides: whether etcd may be restored.
+
+    # Returns how many members of the input list make a majority.
+    def quorum_size: length / 2 | floor + 1;
+    # Returns the IDs of the servers that are in any of the given states.
+    def ids_in(states): map(select(.state | IN(states)).id);
+
+    # Returns each server'\''s list of voting members, because the servers can disagree. If no server reports a list,
+    # returns the inventory'\''s servers as the only list.
+    def reported_voter_lists: [.[].voters | values] as $lists | if $lists == [] then [map(.id)] else $lists end;
+    # Returns the voting members that are not in the inventory.
+    def list_unknown_voters: (reported_voter_lists | add | unique) - map(.id) - ["(unstarted)"];
+
+    # Counts the voting members that can run. If the servers report different member lists, this uses the list
+    # with the best chance of a majority. A majority in any one list means that quorum is not lost.
+    def count_voters:
+      ids_in("running", "startable") as $can_run
+      | reported_voter_lists
+      | map({total: length, required: quorum_size, available: map(select(IN($can_run[])))}
+        | .missing = .required - (.available | length))
+      | min_by(.missing);
+
+    # Decides whether quorum is lost. Returns the `verdict`, and in `hosts` the servers that it is based on.
+    # The verdict is `lost` only if all of these are true:
+    # - No server reports a leader, and no server'\''s state is `unknown`.
+    # - Every voting member is in the inventory.
+    # - Too few members can run to elect a leader.
+    def assess_quorum:
+      count_voters as $count
+      | if ids_in("serving") != [] then {verdict: "kept", hosts: ids_in("serving")}
+        elif ids_in("unknown") != [] then {verdict: "inconclusive", hosts: ids_in("unknown")}
+        elif list_unknown_voters != [] then {verdict: "unknown-voter", hosts: list_unknown_voters}
+        elif $count.missing <= 0 then {verdict: "electable", hosts: $count.available}
+        else {verdict: "lost", hosts: $count.available} end
+      | . + ($count | {required, missing,
+          tally: "\(.available | length) of \(.total) voting members can run, \(.required) required"});
+    [inputs | split(" ") as [$id, $state, $voters]
+      | {$id, $state, voters: (if $voters == "" then null else $voters | split(",") end)}]
+    | assess_quorum | "\(.verdict);\(.hosts | join(" "));\(.tally)"' "$@"
+}
 
 # == quorum.sh
 # Verifies that quorum is really lost, before a recovery creates a new cluster.
@@ -2451,18 +724,6 @@ get_source_address() {
 # - No running server has newer data than the data to be restored.
 # Reason: no probe can tell a powered-off server from a partitioned one, and the restore discards every other server's
 # etcd data.
-
-# Decides from the latest probes of the servers whether quorum is lost. Sets QUORUM_VERDICT (such as `lost` or `kept`),
-# QUORUM_HOSTS (the servers that cause that result) and TALLY (a phrase that says how many voting members can run).
-assess_quorum_from_probes() {
-  local host result
-  result=$(
-    for host in "${SERVERS[@]}"; do
-      echo "${host} ${STATE_OF["${host}"]:-unreachable} ${VOTERS_OF["${host}"]:-}"
-    done | jq_assess_server_probes -Rnr
-  )
-  IFS=';' read -r QUORUM_VERDICT QUORUM_HOSTS TALLY <<<"${result}"
-}
 
 # Exits unless quorum is lost: no server has a leader, and too few voting members can run to elect one.
 # An unreachable server counts as down here, so phase 1 must also have the operator confirm that it is off.
@@ -2499,35 +760,6 @@ require_quorum_lost() {
   else
     inform_once "Quorum lost: ${TALLY}"
   fi
-}
-
-# Prints advice for the case that enough voting members can run to elect a leader.
-get_quorum_not_lost_advice() {
-  local start_command advice='quorum is not lost: start those servers, and let them reach each other'
-  if has_recovery_file id; then
-    echo 'to return to the old cluster, roll back with rollback.sh. To continue this recovery, power off the other servers and run this script again'
-    return
-  fi
-  if [[ "${STATE_OF["${HOST}"]}" == 'startable' ]]; then
-    start_command=$(get_start_command)
-    advice+=" (here: ${start_command})"
-  fi
-  advice+='. If the data here is damaged, add --from BACKUP'
-  if [[ -d plan-recovery/joined ]]; then advice+='. Power off any server that has not rejoined since an earlier recovery'; fi
-  echo "${advice}"
-}
-
-# Exits unless etcd has stopped at the former address of every server that has moved.
-# Then probes the given servers, and decides whether quorum is lost. `seconds` is the connection timeout.
-assess_quorum_of_servers() {
-  local servers="$1" seconds="${2:-}"
-  require_no_etcd_at_old_addresses "${seconds}"
-  probe_etcd_servers "${servers}" "${seconds}"
-  if is_one_of unknown "${STATE_OF[@]}"; then
-    sleep 2 # a server may be starting or stopping right now
-    probe_etcd_servers "${servers}" "${seconds}"
-  fi
-  assess_quorum_from_probes
 }
 
 # Exits if the latest probes have found a server that has a leader, or might have one.
@@ -2579,476 +811,6 @@ require_no_newer_data_elsewhere() {
   done
 }
 
-# == assess-server-probes.jq
-
-# Decides whether quorum is lost. Reads one line for each server: ID STATE VOTING_MEMBERS. Prints the
-# verdict, the servers on which it is based, and a phrase for the operator. For example:
-#   lost;host-1;1 of 3 voting members can run, 2 required
-jq_assess_server_probes() {
-  jq '
-    # The rule that decides whether quorum is lost, for phases 1 to 4 and triage.sh.
-    # watch.sh has its own version of the rule, and tests check that the two agree.
-    # The input lists every server as {id, state, voters}. `state` is a result of probe_server, or `startable` for a
-    # stopped member with intact data. `voters` is the list of voting members that the server reports, or null.
-
-    # Returns how many members of the input list make a majority.
-    def quorum_size: length / 2 | floor + 1;
-    # Returns the IDs of the servers that are in any of the given states.
-    def ids_in(states): map(select(.state | IN(states)).id);
-
-    # Returns each server'\''s list of voting members, because the servers can disagree. If no server reports a list,
-    # returns the inventory'\''s servers as the only list.
-    def reported_voter_lists: [.[].voters | values] as $lists | if $lists == [] then [map(.id)] else $lists end;
-    # Returns the voting members that are not in the inventory.
-    def list_unknown_voters: (reported_voter_lists | add | unique) - map(.id) - ["(unstarted)"];
-
-    # Counts the voting members that can run. If the servers report different member lists, this uses the list
-    # with the best chance of a majority. A majority in any one list means that quorum is not lost.
-    def count_voters:
-      ids_in("running", "startable") as $can_run
-      | reported_voter_lists
-      | map({total: length, required: quorum_size, available: map(select(IN($can_run[])))}
-        | .missing = .required - (.available | length))
-      | min_by(.missing);
-
-    # Decides whether quorum is lost. Returns the `verdict`, and in `hosts` the servers that it is based on.
-    # The verdict is `lost` only if all of these are true:
-    # - No server reports a leader, and no server'\''s state is `unknown`.
-    # - Every voting member is in the inventory.
-    # - Too few members can run to elect a leader.
-    def assess_quorum:
-      count_voters as $count
-      | if ids_in("serving") != [] then {verdict: "kept", hosts: ids_in("serving")}
-        elif ids_in("unknown") != [] then {verdict: "inconclusive", hosts: ids_in("unknown")}
-        elif list_unknown_voters != [] then {verdict: "unknown-voter", hosts: list_unknown_voters}
-        elif $count.missing <= 0 then {verdict: "electable", hosts: $count.available}
-        else {verdict: "lost", hosts: $count.available} end
-      | . + ($count | {required, missing,
-          tally: "\(.available | length) of \(.total) voting members can run, \(.required) required"});
-    [inputs | split(" ") as [$id, $state, $voters]
-      | {$id, $state, voters: (if $voters == "" then null else $voters | split(",") end)}]
-    | assess_quorum | "\(.verdict);\(.hosts | join(" "));\(.tally)"' "$@"
-}
-
-# ==== 21. The restore plan ============================================================================================
-# Turns what check.sh has observed into the restore plan, which the operator confirms before phase 1. Bash only collects
-# the facts. One jq program derives every decision from those facts, and from nothing else. Before each later phase,
-# guards verify that the plan still fits.
-#
-# State in $RUN_DIR: current, hold-promotions, id, old-logins, restore-plan.json, revision, snapshot.db, source
-# State in plan-recovery/, on disk or in etcd: leader-seen
-
-# == facts.sh
-# Collects the facts about the cluster from which the restore plan is derived. Most come from the preflight checks.
-
-# Prints, as JSON, the facts from which the restore plan is computed. `invalidate_tokens` says whether phase 3 revokes
-# old etcd auth tokens: never, always or if-needed. Further arguments are JSON objects with the orchestrator's facts.
-describe_restore_plan_facts() {
-  local invalidate_tokens="$1" extras=("${@:2}")
-  local hosts uptime now progress addresses options decisions backup earlier databases
-  local digest='' is_new='true' leader_seen=''
-  hosts=$(describe_hosts)
-  uptime=$(get_uptime)
-  progress=$(describe_recovery_progress)
-  addresses=$(format_new_addresses)
-  # Take a checksum of etcd's files, so that a later change of the data can be detected. If etcd is running, its
-  # revision serves that purpose instead, because a running etcd may rewrite its files without changing any key.
-  if [[ "${OWN_STATE}" != 'running' ]]; then digest=$(get_data_digest etcd); fi
-  options=$(list_options_affecting_plan)
-  decisions=$(get_lost_host_decisions)
-  backup=$(describe_backup)
-  earlier=$(describe_earlier_attempt)
-  databases=$(describe_nodes_in_restore_data)
-  now=$(date +%s)
-  if has_generated_config . && ! has_recorded_step new-machine; then is_new='false'; fi
-  if [[ -e plan-recovery/leader-seen ]]; then leader_seen=$(<plan-recovery/leader-seen); fi
-  printf '%s\n' "${backup}" "${earlier}" "${databases}" "${extras[@]}" | jq_collect_facts -sc \
-    --arg host "${HOST}" --arg bundle "${PLAN}" --arg recovery "${RUN_DIR##*/}" --arg progress "${progress}" \
-    --arg boot "$(</proc/sys/kernel/random/boot_id)" --argjson uptime "${uptime}" --argjson time "${now}" \
-    --arg hosts "${hosts}" --arg addresses "${addresses}" --arg destroyed "${DESTROYED_HOSTS}" \
-    --arg source "${SOURCE}" --arg digest "${digest%% *}" --arg file_revision "${FILE_REVISION}" \
-    --arg backups "${LOCAL_BACKUPS}" --argjson is_new "${is_new}" --arg leader_seen "${leader_seen}" \
-    --arg options "${options}" --arg decisions "${decisions}" --arg invalidate_tokens "${invalidate_tokens}"
-}
-
-# Prints STATE [NAME]: the state of the recovery in RUN_DIR, and the name of this host's most recent recovery, if any.
-describe_recovery_progress() {
-  local current state
-  current=$(get_current_recovery_dir plan-recovery)
-  state=$(get_recovery_state "${RUN_DIR}")
-  echo "${state}${current:+ ${current##*/}}"
-}
-
-# Prints a line for each host: `client NAME STATE`, or `server NAME STATE REVISION VOTERS HAS_LEADER [FLAG...]`. A
-# server's values describe its etcd. The flags are:
-#   stopped   the server is up, but an earlier attempt at this recovery has stopped its Control Plane
-#   moving    the server got a new address in this run, so its old machine may still be running at the former address
-#   moved     the server is this host, and its certificates and configuration may still have an old address
-describe_hosts() {
-  local host state marks service_state
-  for host in "${SERVERS[@]}"; do
-    state="${STATE_OF["${host}"]}" marks='' service_state=''
-    if [[ "${host}" == "${HOST}" ]]; then
-      state="${OWN_STATE}"
-      if has_own_address_changed; then marks+=' moved'; fi
-    elif [[ "${state}" == 'unreachable' ]] && has_recovery_file id; then
-      service_state=$(probe_remote_control_plane "${host}")
-    fi
-    if [[ "${service_state}" == 'stopped' ]]; then marks+=' stopped'; fi
-    if has_moved "${host}" && ! is_listed "${host}" "${SAVED_ADDRESS_CHANGES}"; then marks+=' moving'; fi
-    echo "server ${host} ${state} ${REVISION_OF["${host}"]} ${VOTERS_OF["${host}"]} ${HAS_LEADER_OF["${host}"]}${marks}"
-  done
-  query_each_in_parallel "${CLIENTS[*]}" describe_client_host_state | sed 's/^/client /'
-}
-
-# Prints a client host and its state: `running` if its Control Plane accepts connections, `stopped` if only its machine
-# answers, or `silent`.
-describe_client_host_state() {
-  local host="$1"
-  local port
-  local -A state_of=([open]=running [refused]=stopped [silent]=silent)
-  port=$(probe_port "${API_URL_OF["${host}"]}" 1.3) || return
-  echo "${host} ${state_of["${port}"]}"
-}
-
-# Prints FLAG VALUE for each option of this run that affects the restore plan.
-list_options_affecting_plan() {
-  local flag
-  for flag in "${PLAN_FLAGS[@]}"; do
-    if [[ -n "${OPTIONS["${flag}"]:-}" ]]; then printf '%s %s\n' "${flag}" "${OPTIONS["${flag}"]}"; fi
-  done
-}
-
-# Prints the operator's decisions about lost hosts, as HOST=replace or HOST=retire. Includes earlier runs of this
-# recovery.
-get_lost_host_decisions() {
-  load_lost_host_decisions ''
-  add_lost_hosts_from_options
-  format_lost_host_decisions
-}
-
-# Prints the facts about the backup to restore, as JSON, or nothing if no backup is used.
-describe_backup() {
-  local digest has_credentials='false'
-  if [[ -z "${BACKUP_FILE}" ]]; then return 0; fi
-  digest=$(sha256_of_stdin <"${SCRATCH}/backup/manifest.json")
-  if [[ "${CREDENTIALS_DIR}" != "${DATA_DIR}" ]]; then has_credentials='true'; fi
-  jq -c --arg file "${BACKUP_FILE}" --arg digest "${digest}" --argjson hasCredentials "${has_credentials}" \
-    '{backup: {$file, $digest, revision, created, member, voters: (.voters // []), $hasCredentials}}' \
-    "${SCRATCH}/backup/manifest.json"
-}
-
-# If phase 1 of this recovery has run before, prints what that run decided and restored, as JSON. Reads that run's
-# restore plan, and also its marker files, which earlier releases of plan wrote instead.
-describe_earlier_attempt() {
-  local plan source='' revision='' current='' markers=''
-  if [[ ! -d "${RUN_DIR}" ]]; then return 0; fi
-  plan=$(get_restore_plan_field '{promotion, steps}')
-  if [[ "${SOURCE}" == 'restored' ]]; then source=$(<"${RUN_DIR}/source") revision=$(<"${RUN_DIR}/revision"); fi
-  if has_recovery_file current; then current=$(<"${RUN_DIR}/current"); fi
-  if has_recovery_file hold-promotions; then markers+=' hold-promotions'; fi
-  if has_recovery_file old-logins; then markers+=' old-logins'; fi
-  jq_describe_earlier_attempt -nc --argjson plan "${plan:-null}" --arg source "${source}" --arg revision "${revision}" \
-    --arg current "${current}" --arg markers "${markers}"
-}
-
-# Prints the database nodes that are recorded in the etcd data to be restored, as JSON. The value is null if that data
-# cannot be read. With --skip-forecast, prints nothing.
-describe_nodes_in_restore_data() {
-  local file='etcd/member/snap/db' own_revision state
-  if [[ -n "${OPTIONS['--skip-forecast']:-}" ]]; then return 0; fi
-  own_revision=$(get_own_revision)
-  if [[ "${SOURCE}" == 'restored' ]]; then
-    file="${RUN_DIR}/snapshot.db"
-  elif [[ "${SOURCE}" == 'backup' ]] || ((${BACKUP_REVISION:-0} > ${own_revision:-0})); then
-    file="${BACKUP_FILE}"
-  fi
-  state=$(read_nodes_from_etcd_data "${file}" 2>/dev/null 3>&2) || state='null'
-  echo "{\"databases\": ${state}}"
-}
-
-# Prints the database nodes in the etcd data to be restored, and the time of this host's last heartbeat. Reads a copy in
-# memory through a temporary etcd, because the real etcd rejects every login without quorum. Fails if the data exceeds
-# 256 MB or the free memory. The result only predicts the recovery's effects, so it is not worth a long wait.
-read_nodes_from_etcd_data() (
-  local file="$1"
-  local copy="${SCRATCH}/preview" copies=1 size free written_at
-  size=$(get_file_size "${file}") || return
-  if [[ "${file}" == "${BACKUP_FILE}" ]]; then
-    size=$(jq ".size // ${size}" "${SCRATCH}/backup/manifest.json") || return
-    copies=2 # the snapshot has to be extracted from the backup first
-  fi
-  free=$(get_free_space "${SCRATCH}") || return
-  # Besides the data, etcd reserves 128 MB for its write-ahead log.
-  if ((size > 256 * 1024 * 1024 || free < copies * size / 1024 + 160 * 1024)); then return 1; fi
-  if [[ "${file}" == "${BACKUP_FILE}" ]]; then
-    file="${copy}.db"
-    extract_snapshot "${BACKUP_FILE}" "${SCRATCH}/backup" "${copy}.db" || return
-  fi
-  trap stop_temporary_etcd EXIT
-  IS_SNAPSHOT_VERIFIED='yes' restore_snapshot "${file}" "${copy}" || return
-  start_temporary_etcd "${copy}.log" "${copy}" "${LOOPBACK_ETCD}" "${LOOPBACK_ETCD}" || return
-  load_etcd_key_prefix || return
-  written_at=$(get_control_plane_etcd_value "/host_statuses/${HOST}" | jq -r '.updated_at | values') || return
-  if [[ -n "${written_at}" ]]; then written_at=$(date -d "${written_at}" +%s) || return; fi
-  read_etcd_database_state | jq_summarize_nodes -c --argjson writtenAt "${written_at:-null}"
-)
-
-# Records a sign of a network partition: another server has an etcd leader, while this host has none. The record is this
-# host's etcd revision. It goes to the scratch directory, because check.sh is read-only. Phase 1 saves it to disk.
-record_evidence_of_partition() {
-  if [[ "${QUORUM_VERDICT}" != 'kept' || "${OWN_STATE}" == 'serving' ]]; then return 0; fi
-  if [[ "${REVISION_OF["${HOST}"]}" != 'unknown' ]]; then
-    echo "${REVISION_OF["${HOST}"]}"
-  else
-    describe_earlier_attempt | jq '.earlier.promotion.currentRevision | values'
-  fi >"${SCRATCH}/leader-seen"
-}
-
-# ==== 5. State ========================================================================================================
-
-# == restore-plan.sh
-# The restore plan lists everything that phases 1 to 4 will do. check.sh writes it, and phase 1 stores it in RUN_DIR.
-
-# Exits unless the restore plan is intact, and was made for this host with this bundle. Reads that plan into RESTORE.
-load_restore_plan() {
-  local file="$1" fix="$2"
-  local fields checksum name value
-  declare -gA RESTORE=()
-  if [[ ! -f "${file}" ]]; then die 78 "the restore plan ${file} does not exist" "${fix}"; fi
-  fields=$(get_output_allowing_failure '^[25] .*(jq: error|parse error)' jq_read_restore_plan -nrcS "${file}")
-  checksum=$(sha256sum <<<"${fields%%$'\n'*}")
-  while read -r name value; do RESTORE["${name:-none}"]="${value}"; done <<<"${fields#*$'\n'}"
-  if [[ "${RESTORE[format]:-} ${RESTORE[checksum]:-}" != "restore-plan/1 ${checksum%% *}" ]]; then
-    die 78 "${file} is damaged, has been edited, or is not a restore plan" "${fix}"
-  elif [[ "${RESTORE[recoveryHost]}" != "${HOST}" ]]; then
-    die 78 "${file} is a restore plan for ${RESTORE[recoveryHost]}, not ${HOST}" "${fix}"
-  elif [[ "${RESTORE[bundle]}" != "${PLAN}" ]]; then
-    die 78 "${file} was made with another bundle" "use that bundle, or ${fix}"
-  fi
-}
-
-# Succeeds if the restore plan includes the given step.
-is_planned() {
-  local step="$1"
-  is_listed "${step}" "${RESTORE[steps]}"
-}
-
-# Exits unless the restore plan is from this boot, and has not expired. It expires an hour after `event`, which is the
-# check or phase 1. `since` is the system's uptime at that event, and `fix` is the advice for the error message.
-require_unexpired_plan() {
-  local event="$1" since="$2" fix="$3"
-  local uptime
-  uptime=$(get_uptime)
-  if [[ "${RESTORE[boot]}" != "$(</proc/sys/kernel/random/boot_id)" ]]; then
-    die 78 "this machine has rebooted since ${event}" "${fix}"
-  elif ((uptime - since >= 3600)); then
-    die 78 "the restore plan has expired: ${event} ran more than an hour ago" "${fix}"
-  fi
-}
-
-# Prints a field of the restore plan that phase 1 has stored for this recovery, or nothing if it cannot be read.
-get_restore_plan_field() {
-  local filter="$1"
-  if [[ ! -e "${RUN_DIR}/restore-plan.json" ]]; then return 0; fi
-  jq -Rsrc "fromjson? | objects | ${filter} | values" "${RUN_DIR}/restore-plan.json"
-}
-
-# Prints the addresses that differ from the inventory's, as HOST=ADDRESS,... (the format of --moved).
-format_new_addresses() {
-  local host moves=''
-  for host in "${HOSTS[@]}"; do
-    if has_moved "${host}"; then moves+="${moves:+,}${host}=${ADDRESSES_OF["${host}"]%% *}"; fi
-  done
-  echo "${moves}"
-}
-
-# ==== 21. The restore plan ============================================================================================
-
-# == describe-earlier-attempt.jq
-
-# Prints what an earlier attempt at phase 1 decided and restored. $plan has that attempt's promotion rule
-# and steps. Older releases saved these facts in marker files, which are passed in two other arguments:
-#   $current   the revision at which etcd lost its leader
-#   $markers   the names of the other marker files that exist
-jq_describe_earlier_attempt() {
-  jq '
-    def has_marker($name): $markers | contains($name);
-    {earlier: {
-      promotion: ($plan.promotion // if $current == "" then null else
-        {rule: "keep-primaries", reason: null, currentRevision: ($current | tonumber), runningHosts: [], lostHosts: []}
-        end),
-      wasHoldRequested: (has_marker("hold-promotions") or $plan.promotion.reason == "requested"),
-      invalidatesTokens: (has_marker("old-logins") or any($plan.steps[]?; . == "invalidate-tokens")),
-      restored: (if $source == "" then null else {$source, revision: ($revision | tonumber)} end)}}' "$@"
-}
-
-# ==== 7. Archives =====================================================================================================
-
-# == archive.sh
-# Reading backups. An archive is a tar file that starts with manifest.json and ends with snapshot.db. A bare etcd
-# snapshot is a backup too, but contains no certificates or configuration.
-
-# Prints the archives that this host has written, newest first. The order comes from the sequence number at the end of
-# each name, because the clock may have been wrong.
-list_archives() {
-  local candidate
-  for candidate in "${DATA_DIR}/plan-recovery/snapshots/${CLUSTER}-${HOST}-"????????T??????Z-*.tar; do
-    if [[ "${candidate}" =~ Z-([1-9][0-9]*)\.tar$ ]]; then
-      printf '%s\t%s\n' "${BASH_REMATCH[1]}" "${candidate}"
-    fi
-  done | sort -rn | cut -f 2-
-}
-
-# Prints the paths of the local backups, newest first. A bare snapshot has no sequence number, so its modification time
-# decides whether it comes before or after the archives.
-list_backup_files() {
-  local directory="${DATA_DIR}/plan-recovery/snapshots" archives snapshots file
-  local -a newer=() older=()
-  if ! is_file_system_responding "${directory}"; then
-    warn "the backups in ${directory} are ignored, because their file system does not respond"
-    return 0
-  fi
-  if [[ ! -d "${directory}" ]]; then return 0; fi
-  archives=$(list_archives)
-  snapshots=$(find -L "${directory}" -maxdepth 1 -type f -name '*.db' -printf '%T@\t%p\n' | sort -rn | cut -f 2-)
-  while IFS= read -r file; do
-    if [[ "${file}" -nt "${archives%%$'\n'*}" ]]; then
-      newer+=("${file}")
-    else
-      older+=("${file}")
-    fi
-  done <<<"${snapshots}"
-  printf '%s\n' "${newer[@]}" "${archives}" "${older[@]}" | sed '/^$/d'
-}
-
-# Prints the revision, creation time and path of each local backup, newest first, without verifying it.
-# One jq reads all of their summaries, because there can be hundreds, and databases are read-only meanwhile.
-list_backups() {
-  local files file summary modified
-  files=$(list_backup_files)
-  if [[ -z "${files}" ]]; then return 0; fi
-  while IFS= read -r file; do
-    if [[ "${file}" == *.db ]]; then
-      # Give up after 5 s, so that a large snapshot cannot delay the list. etcdutl has to read the whole file.
-      summary=$(with_timeout 5 etcdutl snapshot status -w json -- "${file}") || summary=''
-      modified=$(get_modification_time "${file}") || modified=''
-    else
-      summary=$(with_timeout 5 tar -xOf "${file}" --occurrence manifest.json) || summary=''
-      modified=''
-    fi
-    printf '%s\t%s\t%s\n' "${summary//[$'\t\n']/ }" "${modified}" "${file}"
-  done <<<"${files}" 2>/dev/null | jq_summarize_backups -Rr
-}
-
-# Prints the SHA-256 of standard input. openssl is several times faster than sha256sum on most hosts.
-sha256_of_stdin() {
-  openssl dgst -sha256 -r | cut -d ' ' -f 1
-}
-
-# Exits because a backup is unusable.
-reject_backup() {
-  local file="$1" problem="$2"
-  die 78 "${file} ${problem}" 'copy the file again, or use another backup'
-}
-
-# Prints etcdutl's report on a snapshot, or etcdutl's error message if the snapshot is damaged. A crash counts as damage
-# too, because a damaged page can make etcd's database library panic or read beyond the end of the file.
-get_snapshot_status() {
-  local file="$1"
-  local header='invalid database|file size too small|checksum error|version mismatch'
-  local content='integrity check failed|nil bucket|bucket key iteration|panic: |unexpected fault address'
-  get_output_allowing_failure "^[12] .*(${header}|${content})" \
-    with_timeout "${DEADLINE_TRANSFER}" etcdutl snapshot status -w json -- "${file}"
-}
-
-# Prints a snapshot's revision, key count, storage version, size and CA fingerprint as JSON, for a backup's manifest.
-# Prints nothing if etcdutl finds the snapshot damaged.
-get_snapshot_metadata() {
-  local file="$1" size token report
-  size=$(get_file_size "${file}") || return
-  # The cluster's join token starts with the fingerprint of its CA.
-  token=$({ grep -azoE -m 1 'PGEDGE-[0-9a-f]{64}' -- "${file}" || has_exit_status 1; } | tr -d '\0') || return
-  report=$(get_snapshot_status "${file}") || return
-  # The storage version is empty until etcd 3.6 has recorded one, which means the 3.5 format.
-  jq -R --argjson size "${size}" --arg ca "${token:7:64}" 'fromjson? | objects | select(has("totalKey"))
-    | {revision, keys: .totalKey, storageVersion: ((.version | select(. != "")) // "3.5"), $size, $ca}' <<<"${report}"
-}
-
-# Runs the given tar command. Fails if tar reports a malformed or truncated archive, or a missing file.
-is_tar_archive_readable() {
-  local malformed='not look like a tar archive|skipping to next header|malformed|archive (contains|value|octal|base-256)'
-  is_successful "^2 .*(${malformed}|unexpected eof in archive|not found in archive)" "$@"
-}
-
-# Succeeds if the archive that was opened into `directory` is neither encrypted nor compressed.
-is_plain_archive() {
-  local directory="$1"
-  [[ -z "$(<"${directory}/decoders")" ]]
-}
-
-verify_archived_snapshot() {
-  local file="$1" directory="$2"
-  local checksum
-  checksum=$(stream_snapshot "${file}" "${directory}" 2>/dev/null | sha256_of_stdin) \
-    || reject_if_truncated "${file}" "${directory}" || abort
-  require_snapshot_checksum "${file}" "${directory}" "${checksum}"
-}
-
-# Exits if an extraction has just failed because the archive is damaged. To rule out a full disk, this reads the archive
-# again without writing anything. If the archive is intact, returns the exit status of the failed extraction.
-reject_if_truncated() {
-  local status="$?" file="$1" directory="$2"
-  if ! is_backup_decodable "${file}" "${directory}" \
-    || ! is_tar_archive_readable read_and_discard_snapshot "${file}" "${directory}"; then
-    reject_backup "${file}" 'is truncated or damaged: it cannot be read to the end'
-  fi
-  return "${status}"
-}
-
-# Reads the snapshot in an archive and discards it, to test whether the archive is readable.
-read_and_discard_snapshot() { stream_snapshot "$@" >/dev/null; }
-
-# Exits unless the given checksum of a backup's etcd snapshot matches the backup's manifest.
-require_snapshot_checksum() {
-  local file="$1" directory="$2" actual="$3"
-  local expected
-  expected=$(jq -r '.files."snapshot.db"' "${directory}/manifest.json") || return
-  if [[ "${actual}" != "${expected}" ]]; then
-    reject_backup "${file}" 'is damaged: the snapshot checksum does not match'
-  fi
-}
-
-# Writes the etcd snapshot of a backup to the path `target`. Call open_backup first, with the same `directory`. A
-# snapshot from an archive is checked against the manifest.
-extract_snapshot() {
-  local file="$1" directory="$2" target="$3"
-  local extraction checksum
-  if [[ ! -e "${directory}/decoders" ]]; then # a bare snapshot
-    cp -T --reflink=auto -- "${file}" "${target}"
-  elif is_plain_archive "${directory}"; then # no decoding is needed, so extract and verify in parallel
-    stream_snapshot "${file}" "${directory}" >"${target}" &
-    extraction="$!"
-    verify_archived_snapshot "${file}" "${directory}" || return
-    wait "${extraction}"
-  else
-    stream_snapshot "${file}" "${directory}" >"${target}" || reject_if_truncated "${file}" "${directory}" || return
-    checksum=$(sha256_of_stdin <"${target}") || return
-    require_snapshot_checksum "${file}" "${directory}" "${checksum}"
-  fi
-}
-
-# == summarize-backups.jq
-
-# Prints the revision, creation time and path of each backup. An input line has three fields, separated by tabs:
-# the backup's summary as JSON, the modification time of a bare snapshot, and the path.
-jq_summarize_backups() {
-  jq '
-    capture("^(?<json>[^\t]*)\t(?<modified>[^\t]*)\t(?<path>.*)")
-    | [.json | fromjson? | objects][0] as $summary
-    | "\($summary.revision // "unknown")\t\($summary.created // (.modified | select(. != "")) // "unknown")\t\(.path)"' "$@"
-}
-
 # ==== 9. Restore ======================================================================================================
 
 # == backups.sh
@@ -3074,473 +836,208 @@ require_no_newer_backup() {
 }
 
 # ==== 8. Swarm ========================================================================================================
-
-# == settings.sh
-# Carries a Swarm's ports, address pool and other settings over to a new Swarm. Firewalls and routes depend on them.
-
-# Prints the Swarm's current settings, such as its ports and address pool, as JSON.
-get_swarm_settings() {
-  local docker_root state=''
-  docker_root=$(get_docker_info .DockerRootDir) || return
-  if [[ -r "${docker_root}/swarm/docker-state.json" ]]; then
-    state=$(jq -Rsc 'fromjson? | objects' "${docker_root}/swarm/docker-state.json") || return
-  fi
-  jq_swarm_settings -nc <<<"${DOCKER_INFO} ${state}"
-}
-
-# Sets SWARM_SETTINGS to the Swarm's ports, address pool and other settings. They are merged from four sources, and
-# later sources take precedence:
-#   1. this host's newest backup
-#   2. the backup that is being restored
-#   3. the settings that this recovery saved before leaving the old Swarm
-#   4. the running Docker
-load_swarm_settings() {
-  SWARM_SETTINGS=$(
-    {
-      get_archived_swarm_settings
-      get_backup_metadata .swarm
-      if [[ -e "${RUN_DIR:-${SCRATCH}}/swarm-settings" ]]; then cat -- "${RUN_DIR:-${SCRATCH}}/swarm-settings"; fi
-      get_swarm_settings
-    } | jq -sc add
-  )
-}
-
-# Prints the Swarm settings that are recorded in this host's newest backup archive, if there is one.
-get_archived_swarm_settings() {
-  local archive
-  is_file_system_responding "${DATA_DIR}/plan-recovery/snapshots" || return 0
-  archive=$(list_archives | sed -n 1p)
-  if [[ -z "${archive}" ]]; then return 0; fi
-  # A failure must not stop a recovery, which may need no backup at all.
-  with_timeout 5 tar -xOf "${archive}" --occurrence running.json | jq -c '.swarm | objects' \
-    || warn "could not read the Swarm's settings from ${archive}; continuing without them"
-}
-
-# Prints one value from SWARM_SETTINGS, selected by a jq filter.
-get_swarm_setting() {
-  local filter="$1"
-  jq -r "${filter} // empty" <<<"${SWARM_SETTINGS}"
-}
-
-# Prints an address from the saved Swarm settings, such as listenAddress. Prints nothing if this machine does not have
-# that address, because the settings may come from a lost machine or a former network.
-get_saved_address_if_local() {
-  local name="$1"
-  local address
-  address=$(get_swarm_setting ".${name}")
-  if is_ip_address "${address}" && [[ ! "${address}" =~ ^(0\.0\.0\.0|::)$ ]] && is_own_address "${address}"; then
-    echo "${address}"
-  fi
-}
-
-# Prints the options of "docker swarm init" for a new Swarm, one word per line.
-list_new_swarm_options() {
-  local address listen_address data_path_address port listen_port
-  address=$(get_saved_address_if_local advertiseAddress)
-  if [[ -z "${address}" ]]; then address=$(get_advertise_address); fi
-  listen_address=$(get_saved_address_if_local listenAddress)
-  if [[ -z "${listen_address}" ]]; then listen_address=$(get_address_behind_nat "${address}"); fi
-  data_path_address=$(get_saved_address_if_local dataPathAddress)
-  port=$(get_swarm_setting '.managerPort // 2377')
-  listen_port=$(get_swarm_setting ".listenPort // ${port}")
-
-  if ((port != listen_port)); then address=$(join_host_port "${address}" "${port}"); fi
-  printf '%s\n' --advertise-addr "${address}"
-  if [[ -n "${listen_address}" ]] || ((listen_port != 2377)); then
-    echo --listen-addr
-    join_host_port "${listen_address:-0.0.0.0}" "${listen_port}"
-  fi
-  if [[ -n "${data_path_address}" ]]; then printf '%s\n' --data-path-addr "${data_path_address}"; fi
-  jq_swarm_init_options -r <<<"${SWARM_SETTINGS}"
-}
-
-# If this machine is behind NAT, prints the local address that corresponds to the given public address. Docker must be
-# told to listen there, because it refuses to choose among several interfaces.
-get_address_behind_nat() {
-  local address="$1"
-  if is_own_address "${address}" && ! has_interface_with_address "${address}"; then get_source_address "${address}"; fi
-}
-
-join_host_port() {
-  local address="$1" port="$2"
-  if [[ "${address}" == *:* ]]; then echo "[${address}]:${port}"; else echo "${address}:${port}"; fi
-}
-
-# Tells the operator which options a new Swarm would be created with, and which settings it would lose.
-report_new_swarm_settings() {
-  local options lost
-  options=$(list_new_swarm_options)
-  info "A new Swarm would be created with: ${options//$'\n'/ }"
-  lost=$(get_swarm_setting '.notKept | values | join(", ")')
-  if [[ -n "${lost}" ]]; then warn "a new Swarm does not keep these settings, so set them again afterwards: ${lost}"; fi
-}
-
-# == swarm-settings.jq
-
-# Prints the settings of the Swarm, such as its ports and address pool. The inputs are "docker info" and the
-# local docker-state.json, because each can be incomplete. "docker info" has the cluster-wide settings only on
-# a manager with a leader. docker-state.json has some of them only on the node that created the Swarm.
-jq_swarm_settings() {
-  jq '
-    # Splits ADDRESS:PORT into an object.
-    def endpoint: strings | capture("^\\[?(?<address>.*?)\\]?:(?<port>[0-9]+)$") | .port |= tonumber;
-
-    input.Swarm as $swarm | (first(inputs) // {}) as $node | $swarm.Cluster as $cluster
-    | ([$swarm.RemoteManagers[]?] | sort_by(.NodeID != $swarm.NodeID)[0].Addr | endpoint // {}) as $manager
-    | ($node.ListenAddr | endpoint // {}) as $listen
-    | {
-      managerPort: $manager.port,
-      listenAddress: $listen.address,
-      listenPort: $listen.port,
-      advertiseAddress: $swarm.NodeAddr,
-      dataPathAddress: $node.DataPathAddr,
-      dataPathPort: ($cluster.DataPathPort // $node.DataPathPort),
-      addressPools: ($cluster.DefaultAddrPool // $node.DefaultAddressPool),
-      subnetSize: ($cluster.SubnetSize // $node.SubnetSize),
-      taskHistoryLimit: $cluster.Spec.Orchestration.TaskHistoryRetentionLimit,
-      heartbeat: $cluster.Spec.Dispatcher.HeartbeatPeriod,
-      certificateExpiry: $cluster.Spec.CAConfig.NodeCertExpiry,
-      snapshotInterval: $cluster.Spec.Raft.SnapshotInterval,
-      maxSnapshots: $cluster.Spec.Raft.KeepOldSnapshots,
-      notKept: (($cluster.Spec | values | [(select(.EncryptionConfig.AutoLockManagers) | "autolock"),
-        (.CAConfig.ExternalCAs[0] | values | "external CA"), (.TaskDefaults.LogDriver | values | "default log driver")]) // null)
-    }
-    | del(.dataPathPort, .subnetSize | select(. == 0)) | del(.[] | select(. == null or . == ""))' "$@"
-}
-
-# == swarm-init-options.jq
-
-# Converts the settings of a Swarm to options for "docker swarm init", one word per line. Only cluster-wide
-# settings are included, and only if they differ from the default.
-jq_swarm_init_options() {
-  jq '
-    def option($name; $default): values | select(. != $default) | $name, .;
-    def format_nanoseconds: values | "\(. / 1e6 | floor)ms";
-
-    (.dataPathPort | option("--data-path-port"; 4789)),
-    (select(.addressPools[0] and (.addressPools != ["10.0.0.0/8"] or (.subnetSize // 24) != 24))
-      | (.addressPools[] | "--default-addr-pool", .), "--default-addr-pool-mask-length", .subnetSize // 24),
-    (.taskHistoryLimit | option("--task-history-limit"; 5)),
-    (.heartbeat | format_nanoseconds | option("--dispatcher-heartbeat"; "5000ms")),
-    (.certificateExpiry | format_nanoseconds | option("--cert-expiry"; "7776000000ms")),
-    (.snapshotInterval | option("--snapshot-interval"; 10000)),
-    (.maxSnapshots | option("--max-snapshots"; 0))' "$@"
-}
-
-# ==== 4. Service ======================================================================================================
-
-# == swarm/new-address.sh
-
-# Succeeds if this host has a new IP address, but its Swarm node still advertises the old one. A Swarm node keeps its
-# first address, even after --force-new-cluster. An advertised address is not stale while the machine still has it, as
-# when the Swarm runs on a separate network.
-has_stale_swarm_address() {
-  local address docker_root
-  has_own_address_changed || return 1
-  address=$(get_docker_info .Swarm.NodeAddr) || abort
-  if [[ -z "${address}" ]]; then
-    docker_root=$(get_docker_info .DockerRootDir) || abort
-    if [[ ! -s "${docker_root}/swarm/docker-state.json" ]]; then return 1; fi
-    address=$(jq -r 'first(.AdvertiseAddr, .LocalAddr | select(. != ""))' "${docker_root}/swarm/docker-state.json") \
-      || abort
-    if [[ "${address}" =~ ^\[(.*)\]|^([0-9.]+): ]]; then address="${BASH_REMATCH[1]}${BASH_REMATCH[2]}"; fi
-  fi
-  is_ip_address "${address}" && ! is_own_address "${address}"
-} 2>/dev/null
-
-# ==== 8. Swarm ========================================================================================================
-
-# == stack-checks.sh
-# Checks that a new Swarm could run this host's Control Plane from a stack file. Phase 1 uses these checks, and so does
-# the rehearsal (the scheduled test restore of a backup).
-
-# Exits unless this machine's host name meets the placement constraints of its service, as far as they are known.
-# Docker shows the constraints only while the Swarm has a leader, and checking after --force-new-cluster would prolong
-# the outage. So without a leader, this exits only if it finds both of these signs of a renamed machine:
-#   - The last container had a different host name. (An innocent cause is "hostname:" in the stack file.)
-#   - The stack file requires that former name. (An innocent cause is an outdated stack file.)
-require_unchanged_host_name() {
-  local service former current stack constraints
-  if ! is_one_of "${SWARM_ACTION}" keep force; then return 0; fi # a new Swarm pins the service to this node
-  if [[ "${SWARM_ACTION}" == 'keep' ]]; then
-    service=$(docker_retry service inspect "${SERVICE}")
-    require_placement_matches_host "${service}"
-    return
-  fi
-  former=$(get_latest_container | jq -r '.Config.Hostname // empty')
-  current=$(get_docker_info .Name)
-  if [[ "${former:-${current}}" == "${current}" ]]; then return 0; fi
-  if [[ ! -s "${STACK_PATH}" ]]; then
-    warn "the container of ${SERVICE} had the host name ${former}, and this machine has ${current}. That is harmless if the stack file sets hostname:. But if the service has the constraint node.hostname==${former}, phase 1 will stop after forcing a new Swarm cluster. You must then change that constraint"
-    return
-  fi
-  stack=$(read_stack_file "${STACK_PATH}")
-  constraints=$(get_stack_values "${stack}" "/services/${STACK_SERVICE}/deploy/placement/constraints")
-  if is_listed "node.hostname==${former}" "${constraints// /}"; then require_hostname_constraints_met "${constraints}"; fi
-}
-
-# == stack-reader.sh
-# Reads stack files with awk, because hosts have no YAML tool and Docker 20.10 has no "stack config". The parser may
-# miss values in unusual YAML. That never blocks a recovery, because only the values that it finds are checked.
-
-# Flattens a stack file into one line per value: a path such as /services/host-1/image, a tab, and the value. All items
-# of a list have the same path. YAML aliases are resolved, and each variable is replaced with its default.
-read_stack_file() {
-  local file="$1"
-  awk '
-    function get_path(   level, path) {
-      for (level = 1; level <= depth; level++) if (keys[level] != "<<") path = path "/" keys[level]
-      return path
-    }
-    function take(size,   token) { token = substr(rest, 1, size); rest = substr(rest, size + 1); return token }
-    function add(path, value, merged_key) { paths[++count] = path; values[count] = value; merged[count] = merged_key }
-    function is_overridden(entry) { return merged[entry] in explicit }
-    function add_alias(anchor,   last, entry, tail, parts) {
-      last = count
-      for (entry = 1; entry <= last; entry++) {
-        if (index(paths[entry] "/", anchor "/") != 1 || is_overridden(entry)) continue
-        tail = substr(paths[entry], length(anchor) + 1)
-        split(tail, parts, "/")
-        add(get_path() tail, values[entry], keys[depth] == "<<" ? get_path() "/" parts[2] : "-")
-      }
-    }
-    function add_key(key) {
-      while (!flow && depth && columns[depth] >= column) depth--
-      keys[++depth] = key; columns[depth] = column; explicit[get_path()]
-    }
-    function take_scalar(   text) {
-      if (match(rest, /^"([^"\\]|\\.)*"/)) { text = take(RLENGTH); gsub(/\\"/, "\"", text) }
-      else if (match(rest, /^\047([^\047]|\047\047)*\047/)) { text = take(RLENGTH); gsub(/\047\047/, "\047", text) }
-      else {
-        match(rest " ", flow ? "[],}]|:[ \t]|[ \t]#| $" : ":[ \t]|[ \t]#| $")
-        text = take(RSTART > 1 ? RSTART - 1 : 1)
-        sub(/[ \t]+$/, "", text)
-        return text
-      }
-      return substr(text, 2, length(text) - 2)
-    }
-    function interpolate(text,   result, found) {
-      while (match(text, /\$\$|\$\{[A-Za-z0-9_]+:?[-+][^}]*\}/)) {
-        found = substr(text, RSTART + 1, RLENGTH - 1)
-        result = result substr(text, 1, RSTART - 1)
-        text = substr(text, RSTART + RLENGTH)
-        if (found == "$") result = result found
-        else if (sub(/^\{[A-Za-z0-9_]+:?-/, "", found)) result = result substr(found, 1, length(found) - 1)
-      }
-      return result text
-    }
-
-    { sub(/\r$/, ""); rest = $0 }
-    /^(---|[ \t]*$)/ || (text_column && match($0, /[^ ]/) > text_column) { next }
-    {
-      text_column = 0
-      while (match(rest, /[^ \t]/)) {
-        take(RSTART - 1)
-        column = length($0) - length(rest) + 1
-        if (rest ~ /^#/) next
-        if (!flow && rest ~ /^[|>]/) { text_column = columns[depth]; next }
-        if (!flow && rest ~ /^-( |$)/) { take(1); while (depth && columns[depth] > column) depth-- }
-        else if (rest ~ /^[[{]/) { take(1); flow_depths[++flow] = depth }
-        else if (flow && rest ~ /^[]},]/) { depth = flow_depths[flow]; if (take(1) != ",") flow-- }
-        else if (match(rest, /^&[^ \t]+/)) anchors[substr(take(RLENGTH), 2)] = get_path()
-        else if (match(rest, /^\*[^] \t,}]+/)) add_alias(anchors[substr(take(RLENGTH), 2)])
-        else {
-          scalar = take_scalar()
-          if (sub(/^ *:/, "", rest)) add_key(scalar); else add(get_path(), interpolate(scalar), "-")
-        }
-      }
-    }
-    END { for (entry = 1; entry <= count; entry++) if (!is_overridden(entry)) print paths[entry] "\t" values[entry] }
-  ' "${file}"
-}
-
-# Prints each value of a parsed stack file whose path matches an extended regular expression. A path looks like
-# /services/host-1/image.
-get_stack_values() {
-  local stack="$1" pattern="$2"
-  awk -F '\t' -v pattern="^${pattern}\$" '$1 ~ pattern { print $2 }' <<<"${stack}"
-}
-
-# ==== 21. The restore plan ============================================================================================
-
-# == swarm/facts.sh
-
-# Prints the facts about the Swarm for the restore plan, as JSON.
-describe_swarm() {
-  local docker_root options='' stack=''
-  docker_root=$(get_docker_info .DockerRootDir)
-  if [[ "${SWARM_ACTION}" == 'force' ]]; then options=$(list_force_new_cluster_options "${docker_root}"); fi
-  if is_one_of "${SWARM_ACTION}" create replace; then stack=$(sha256_of_stdin <"${STACK_SOURCE}"); fi
-  jq_describe_swarm -c --arg action "${SWARM_ACTION}" --arg root "${docker_root}" --arg options "${options}" \
-    --arg stack "${stack}" <<<"${SWARM_SETTINGS}"
-}
-
-# ==== 8. Swarm ========================================================================================================
-
-# == force-new-cluster-addresses.jq
-
-# Prints the options that make "docker swarm init --force-new-cluster" keep the addresses of this Swarm node,
-# one word per line. The input is docker-state.json. If that file has no address to advertise, $address is
-# used. If $interface is set, it replaces the listen address 0.0.0.0.
-jq_force_new_cluster_addresses() {
-  jq '
-    if $interface == "" then . else .ListenAddr |= (. // "0.0.0.0:2377" | sub("^0\\.0\\.0\\.0"; $interface)) end
-    | with_entries(select(.value | IN("", "0.0.0.0:2377") | not))
-    | {
-      "--advertise-addr": (.AdvertiseAddr // .LocalAddr // $address),
-      "--listen-addr": .ListenAddr,
-      "--data-path-addr": .DataPathAddr
-    }
-    | to_entries[] | select(.value) | .key, .value' "$@"
-}
-
-# ==== 21. The restore plan ============================================================================================
-
-# == swarm/describe-swarm.jq
-
-# Prints what the restore plan needs to know about the Swarm. If phase 1 has to create an empty Swarm, that
-# includes the digest of the stack file ($stack) and the Swarm's settings (the input).
-jq_describe_swarm() {
-  jq '
-    {orchestrator: ({$action, dockerRoot: $root, forceNewClusterOptions: ($options / " ")}
-      + if $stack == "" then {} else {stackDigest: $stack, settings: .} end)}' "$@"
-}
-
-# ==== 4. Service ======================================================================================================
-
-# == swarm/placement.sh
-
-# Prints the state of the Swarm node that a service runs on, such as ready or down.
-probe_service_node_state() {
-  local service="$1"
-  local node task
-  node=$(docker_once service inspect "${service}" | jq -r '[.[0].Spec.TaskTemplate.Placement.Constraints[]?
-    | capture("^ *node.(id|hostname) *== *(?<node>[^ ]+)").node] | last // empty') || return
-  if [[ -z "${node}" ]]; then # the service is placed by a node label, so use its latest task's node
-    task=$(docker_once service ps -q "${service}" | sed -n 1p) || return
-    node=$(docker_once inspect "${task}" | jq -r '.[0].NodeID // empty') || return
-  fi
-  probe_swarm_node_state "${node}"
-} 2>/dev/null
-
-# Prints the state of a Swarm node, such as ready or down.
-probe_swarm_node_state() {
-  local node="$1"
-  docker_once node inspect --format '{{.Status.State}}' "${node:-none}" | grep .
-} 2>/dev/null
-
-# ==== 5. State ========================================================================================================
-
-# == decisions.sh
-# Remembers which hosts the operator has declared permanently lost.
+# Gives the Swarm a leader again or creates a new one, and brings the other hosts back into it. A rollback restores
+# etcd's data, but does not undo these changes to the Swarm.
 #
-# Problem: no script can tell whether a machine that does not answer will come back. Only the operator knows, and should
-# have to say so only once.
-# Rule: the map LOST_HOST_ACTION_OF has `replace` or `retire` for each permanently lost host.
-# - Every other host is expected to return.
-# - A command-line option, or an answer at a prompt, changes the decision only for the hosts that it names.
-# - A decision is deleted when its host is back or has been removed, or when the recovery ends.
-# - Promotions do not wait for a permanently lost host, even with --yes. But a saved decision never confirms a removal.
-# The map is saved in the etcd key plan-recovery/incident, or in RUN_DIR/fates while this host is still restoring etcd.
+# Sets: MANAGER_COUNT_PID, STACK_SOURCE, SWARM_ACTION, SWARM_SETTINGS
+# State in plan-recovery/, on disk or in etcd: snapshots
 
-# Loads the operator's decisions to replace or retire lost hosts into LOST_HOST_ACTION_OF. The argument is the value of
-# the etcd key plan-recovery/incident. A caller that cannot read the key must stop, because an empty argument would be
-# taken as "no decisions".
-load_lost_host_decisions() {
-  local record="$1"
-  local entry entries=''
-  declare -gA LOST_HOST_ACTION_OF=()
-  if is_restoring_etcd; then
-    if has_recovery_file fates; then entries=$(<"${RUN_DIR}/fates"); fi
-  elif [[ "${record}" == open* ]]; then
-    entries="${record#open}"
+# == force-new-cluster.sh
+
+# Refuses to create a Swarm while the old Swarm's files exist. After --force-new-cluster has failed, Docker can report
+# no Swarm although those files are intact. A deliberate "docker swarm leave" would have deleted them.
+require_no_leftover_swarm_state() {
+  local docker_root
+  docker_root=$(get_docker_info .DockerRootDir)
+  if [[ -s "${docker_root}/swarm/docker-state.json" ]]; then
+    die 75 "Docker reports no Swarm, but ${docker_root}/swarm still has the files of a Swarm" \
+      "systemctl restart docker, then run this script again. Only if Docker still reports no Swarm, rename ${docker_root}/swarm. This script then creates a new Swarm"
   fi
-  for entry in ${entries}; do LOST_HOST_ACTION_OF["${entry%=*}"]="${entry#*=}"; done
 }
 
-# Prints HOST=replace or HOST=retire for each host that the operator has declared permanently lost, in inventory order.
-format_lost_host_decisions() {
-  local host entries=''
-  for host in "${HOSTS[@]}"; do
-    if [[ -n "${LOST_HOST_ACTION_OF["${host}"]:-}" ]]; then entries+="${entries:+ }${host}=${LOST_HOST_ACTION_OF["${host}"]}"; fi
-  done
-  echo "${entries}"
+require_swarm_manager() {
+  local fields node_state is_manager error
+  local start_over='docker swarm leave --force, then run this script again: it creates a new Swarm and keeps the data'
+  fields=$(get_docker_info '.Swarm | "\(.LocalNodeState) \(.ControlAvailable) \(.Error // "")"')
+  read -r node_state is_manager error <<<"${fields}"
+  case "${node_state}:${is_manager}" in
+    active:true | pending:true) ;;
+    locked:*) die 78 "this machine's Swarm is locked" 'docker swarm unlock, then run this script again' ;;
+    pending:*)
+      die 75 'this machine is still connecting to its Swarm' \
+        "run this script again in a minute. If no manager is left: ${start_over}"
+      ;;
+    active:*)
+      die 78 'this machine is a Swarm worker' \
+        "on a manager: docker node promote. If no manager is left: ${start_over}"
+      ;;
+    *)
+      die 78 "this machine's Swarm is in state ${node_state}: ${error}" \
+        "check the clock (date), then systemctl restart docker. If that does not help: ${start_over}"
+      ;;
+  esac
 }
 
-# Adds the permanently lost hosts from the command line to LOST_HOST_ACTION_OF. --retire lists hosts to retire. --also
-# lists further hosts to replace, but does not override an earlier decision to retire a host.
-add_lost_hosts_from_options() {
-  local host lost="${OPTIONS[--also]:-}" retired="${OPTIONS[--retire]:-}"
-  for host in ${lost//,/ }; do LOST_HOST_ACTION_OF["${host}"]="${LOST_HOST_ACTION_OF["${host}"]:-replace}"; done
-  for host in ${retired//,/ }; do LOST_HOST_ACTION_OF["${host}"]='retire'; done
-  unset 'LOST_HOST_ACTION_OF[${HOST}]'
+# Exits unless the Swarm has kept its quorum since phase 1. The Swarm can lose quorum a second time: a lost manager
+# returns, regains its vote, and then fails again.
+require_swarm_quorum() {
+  local counts reachable others
+  load_docker_info
+  counts=$(count_other_managers)
+  read -r reachable others <<<"${counts}"
+  if ! is_manager_majority "${reachable}" "${others}"; then
+    die 78 "the Swarm has lost quorum since phase 1: ${reachable} of its ${others} other managers are up" \
+      "run ${PREPARE_SCRIPT} again; it forces a new Swarm cluster and keeps the work done so far"
+  fi
 }
 
-# Succeeds if this is the recovery host and it is still restoring etcd: phase 1 has begun, and phase 4 has not finished.
-is_restoring_etcd() {
-  [[ "${HOST}" == "${RECOVERY_HOST}" ]] && is_recovery_in_state begun restored started && ! has_finished_phase_4
+# Exits unless the Swarm has a leader and a majority of its managers. Without a working Swarm, the Control Plane cannot
+# update a database.
+require_working_swarm() {
+  if has_started_restored_cluster && has_too_few_managers; then
+    die 75 'the Swarm has lost its quorum again' \
+      'start its other managers, or wait a minute and run recover.sh again, which will force a new Swarm cluster'
+  fi
+  require_swarm_leader
+}
+
+# Exits unless it is safe to force a new Swarm cluster: autolock is off, and the disk has room for a new Raft log.
+# On an autolocked Swarm, --force-new-cluster makes Docker leave the Swarm and remove every container on the machine.
+require_safe_to_force_new_cluster() {
+  local docker_root free=''
+  docker_root=$(get_docker_info .DockerRootDir)
+  if [[ -d "${docker_root}" ]]; then free=$(get_free_space "${docker_root}"); fi
+  if [[ -n "${free}" ]] && ((free < 200 * 1024)); then
+    die 75 "forcing a new Swarm cluster needs 200 MB, but ${docker_root} has $((free / 1024)) MB free" \
+      'make room, for example by truncating a container log, then run this script again'
+  elif [[ ! -r "${docker_root}/swarm/certificates/swarm-node.key" ]] \
+    || [[ ! -r "${docker_root}/swarm/docker-state.json" ]]; then
+    die 78 "cannot read the Swarm's state in ${docker_root}/swarm" \
+      'make sure that the Swarm is not autolocked, and force a new Swarm cluster yourself: docker swarm init --force-new-cluster; then run this script again'
+  elif has_match ENCRYPTED "${docker_root}/swarm/certificates/swarm-node.key"; then
+    die 78 'this Swarm is autolocked, so --force-new-cluster would remove every container' \
+      'if most managers are up, run: docker swarm update --autolock=false. If they are lost: docker swarm leave --force. Then run this script again'
+  fi
+}
+
+require_no_other_recovery_in_swarm() {
+  local own_node recoveries
+  own_node=$(get_docker_info .Swarm.NodeID)
+  recoveries=$(get_swarm_nodes | jq -r --arg own "${own_node}" '.[] | select(.ID != $own and .Status.State != "down")
+    | "\(.Spec.Labels["plan.recovery"] | strings) on node \(.ID)"')
+  if [[ -n "${recoveries}" ]]; then
+    die 78 "another host of this Swarm is being recovered: ${recoveries}" \
+      'finish the recovery on that host; if it is already over: docker node update --label-rm plan.recovery NODE'
+  fi
 }
 
 # ==== 7. Archives =====================================================================================================
+# Opens and verifies backups, which may be encrypted, compressed or on a share that hangs. A backup is used only once
+# it is known to be complete and to belong to this cluster.
+#
+# Sets: ARCHIVE_DIR
+# State in plan-recovery/, on disk or in etcd: snapshots
 
-# == encoding.sh
-# An archive may be encrypted, compressed, or both in either order. The format is detected from the content rather than
-# the file name, because files get renamed in transit.
+# == archive.sh
+# Reading backups. An archive is a tar file that starts with manifest.json and ends with snapshot.db. A bare etcd
+# snapshot is a backup too, but contains no certificates or configuration.
 
-# Decrypts and decompresses standard input by piping it through the given programs, such as age and gzip, in order.
-decode_backup() {
-  local decoder="$1"
-  if (($# > 1)); then
-    decode_backup "${decoder}" | decode_backup "${@:2}"
-  elif [[ "${decoder}" == 'age' ]]; then
-    age --decrypt --identity "${SCRATCH}/identity"
-  else
-    "${decoder}" -dc
+# Exits unless the given checksum of a backup's etcd snapshot matches the backup's manifest.
+require_snapshot_checksum() {
+  local file="$1" directory="$2" actual="$3"
+  local expected
+  expected=$(jq -r '.files."snapshot.db"' "${directory}/manifest.json") || return
+  if [[ "${actual}" != "${expected}" ]]; then
+    reject_backup "${file}" 'is damaged: the snapshot checksum does not match'
   fi
 }
 
-# Succeeds if the exit status and error of age or a decompressor say something about the backup: it is intact, it is
-# damaged, or the key is wrong. Fails if the program stopped for an unrelated reason, such as a lack of memory.
-is_decoder_result_conclusive() {
-  local status="$1" error="$2"
-  local cut_off='unexpected (end of|eof)|premature end|ends unexpectedly'
-  local damaged='invalid compressed data|corrupt|data integrity error|decoding error|trailing garbage|unknown method'
-  local foreign='not in gzip format|not a bzip2 file|unsupported (format|options)|format not recognized|not supported'
-  local encrypted='age: error: .*(identit|header|nonce|armor|payload|chunk|trailing data|secret key|passphrase)'
-  # Rule out an I/O error first. age's message for it can contain a word such as "header", and would look like damage.
-  if [[ "${error}" == *'read /dev/stdin: '* ]]; then return 1; fi
-  has_valid_answer "^[12] .*(${cut_off}|${damaged}|${foreign}|${encrypted})" "${status}" "${error}"
-}
-
-# Succeeds if a whole backup archive can be decrypted and decompressed. The decoders, such as age and gzip, are added to
-# the pipeline one at a time, to show which one fails. In a full pipeline, one decoder's failure would look like a
-# truncated file to the next decoder.
-is_backup_decodable() {
-  local file="$1" directory="$2"
-  local count error status=0
-  local -a decoders
-  read -ra decoders <"${directory}/decoders"
-  for ((count = 1; count <= ${#decoders[@]}; count++)); do
-    error=$(decode_backup "${decoders[@]:0:count}" <"${file}" 2>&1 >/dev/null) || status=$?
-    is_decoder_result_conclusive "${status}" "${error}" \
-      || report_program_failure "${decoders[count - 1]}" "${status}" "${error}" || abort
-    if ((status != 0)); then return 1; fi
-  done
-}
-
-# Writes the etcd snapshot in a backup archive to standard output. `directory` is where open_backup has unpacked the
-# archive's other files.
-stream_snapshot() {
-  local file="$1" directory="$2"
-  local -a decoders
-  # With --ignore-zeros, tar reads to the very end, so age gets to authenticate all of the file.
-  local -a extract=(tar -xO --blocking-factor 160 --read-full-records --ignore-zeros -f - snapshot.db)
-  read -ra decoders <"${directory}/decoders"
-  if ((${#decoders[@]} > 0)); then
-    decode_backup "${decoders[@]}" <"${file}" | "${extract[@]}"
+# Writes the etcd snapshot of a backup to the path `target`. Call open_backup first, with the same `directory`. A
+# snapshot from an archive is checked against the manifest.
+# Changes for its caller: writes the given target.
+extract_snapshot() {
+  local file="$1" directory="$2" target="$3"
+  local extraction checksum
+  if [[ ! -e "${directory}/decoders" ]]; then # a bare snapshot
+    cp -T --reflink=auto -- "${file}" "${target}"
+  elif is_plain_archive "${directory}"; then # no decoding is needed, so extract and verify in parallel
+    stream_snapshot "${file}" "${directory}" >"${target}" &
+    extraction="$!"
+    verify_archived_snapshot "${file}" "${directory}" || return
+    wait "${extraction}"
   else
-    "${extract[@]}" <"${file}"
+    stream_snapshot "${file}" "${directory}" >"${target}" || reject_if_truncated "${file}" "${directory}" || return
+    checksum=$(sha256_of_stdin <"${target}") || return
+    require_snapshot_checksum "${file}" "${directory}" "${checksum}"
   fi
+}
+
+# ==== 3. Cluster ======================================================================================================
+# Clients for etcd and the Control Plane's API, and a temporary etcd for reading and editing etcd data while the Control Plane is stopped or has no quorum.
+# Credentials reach a client through its environment or a file, never as an argument.
+#
+# Sets: ETCDCTL_ENDPOINTS, ETCD_PID, EXIT_HOOKS, HAS_LEADER_OF, KEY_ROOT, REVISION_OF, STATE_OF, VOTERS_OF
+
+# == etcd-server.sh
+
+# Starts a standalone etcd on a data directory, and makes it etcdctl's endpoint. The size limits are those of the
+# Control Plane's embedded etcd. The peer port listens only on loopback, so no member of the old cluster can connect.
+# Returns 1 if etcd exits; get_etcd_fatal_error then says why.
+# Changes for its caller: lets etcd write to the given directory.
+start_temporary_etcd() {
+  local log_file="$1" directory="$2" listen_url="$3" client_url="$4"
+  local certificates="${ETCDCTL_CACERT%/*}" megabytes
+  local -a arguments=(
+    --data-dir "${directory}" --name "${HOST}" "${@:5}"
+    --listen-client-urls "${listen_url}" --advertise-client-urls "${client_url}"
+    --listen-peer-urls 'https://127.0.0.1:32380'
+    --trusted-ca-file "${certificates}/ca.crt"
+    --cert-file "${certificates}/etcd-server.crt" --key-file "${certificates}/etcd-server.key"
+    --peer-client-cert-auth --peer-trusted-ca-file "${certificates}/ca.crt"
+    --peer-cert-file "${certificates}/etcd-server.crt" --peer-key-file "${certificates}/etcd-server.key"
+    --quota-backend-bytes 8589934592 --max-txn-ops 2048 --max-request-bytes 10485760
+    --heartbeat-interval 20 --election-timeout 200
+  )
+  megabytes=$(du -sm -- "${directory}" | cut -f 1) || abort # a larger database needs a longer wait
+  log_change "etcd ${arguments[*]}"
+  etcd "${arguments[@]}" >"${log_file}" 2>&1 &
+  ETCD_PID="$!"
+  EXIT_HOOKS=(stop_temporary_etcd "${EXIT_HOOKS[@]}")
+  export ETCDCTL_ENDPOINTS="${client_url}"
+  wait_for "$((DEADLINE_ETCD + megabytes / 10))" "etcd, which logs to ${log_file}" \
+    'check that log for the cause' 'ready|exited|denied' probe_temporary_etcd
+  if [[ "${LAST_STATE}" == 'denied' ]]; then
+    die 78 "the data in ${directory} does not accept the password in generated.config.json" \
+      "use a backup archive of ${HOST}, which has both the data and its password: bash recover.sh --from FILE"
+  fi
+  [[ "${LAST_STATE}" == 'ready' ]]
+}
+
+# Stops the temporary etcd with SIGKILL, because SIGTERM takes 7 s while watchers are connected. Killing etcd is safe,
+# because it is built to survive crashes.
+# Trusted: it signals only processes that this script has started.
+stop_temporary_etcd() {
+  if [[ -z "${ETCD_PID:-}" ]]; then return 0; fi
+  kill -KILL "${ETCD_PID}" || true
+  wait "${ETCD_PID}" || true
+  ETCD_PID=''
+} 2>/dev/null
+
+# Restores a snapshot as a new cluster whose only member is this host. A random cluster token makes the cluster ID
+# differ from that of every earlier restore, even on a rebuilt machine.
+# Changes for its caller: creates the given directory.
+restore_snapshot() {
+  local file="$1" directory="$2"
+  local size cluster_token
+  local -a options=("${@:3}")
+  cluster_token="${PLAN}.$(openssl rand -hex 6)" || return
+  size=$(get_file_size "${file}") || return
+  # Skip the checksum test if the snapshot has already been verified. Also skip it for a raw copy of member/snap/db,
+  # which has no checksum. A raw copy is recognized by its size, a multiple of 512 bytes.
+  if ((size % 512 == 0)) || [[ -v IS_SNAPSHOT_VERIFIED ]]; then options=(--skip-hash-check "${options[@]}"); fi
+  run with_timeout "${DEADLINE_TRANSFER}" etcdutl snapshot restore "${file}" --data-dir "${directory}" \
+    --name "${HOST}" --initial-cluster "${HOST}=${PEER_URL}" --initial-advertise-peer-urls "${PEER_URL}" \
+    --initial-cluster-token "${cluster_token}" "${options[@]}"
 }
 
 # ==== 10. Databases ===================================================================================================
@@ -3552,23 +1049,8 @@ stream_snapshot() {
 # == records.sh
 # Reads what etcd stores about databases. Each node of a database is one Patroni cluster, which Patroni calls a scope.
 
-die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD:-}}" 'run this script again in a minute'; }
-
-# Prints the databases' state in etcd as one JSON object (see jq_decode_records), or exits. It has the recovery's keys,
-# Patroni's keys and the Control Plane's instances, all at one revision. Arguments are further key prefixes to read.
-# The first attempt assumes that the Control Plane's keys begin with KEY_ROOT, which is usually empty. Their real prefix
-# is looked up only if that attempt fails, because the lookup costs another etcd login.
-# shellcheck disable=SC2120  # most callers need no further prefix
-read_etcd_database_state() {
-  local records root
-  if ! records=$(read_etcd_state_under_key_root "${KEY_ROOT:-}" "$@" 2>/dev/null); then
-    root=$(retry_once get_etcd_key_prefix) || die_etcd_unreadable
-    records=$(read_etcd_state_under_key_root "${root}" "$@") || die_etcd_unreadable
-  fi
-  printf '%s\n' "${records}"
-}
-
 # Reads the keys for read_etcd_database_state in one etcd transaction. Fails if `root` is not the right key prefix.
+# Trusted: its transaction consists only of `get` requests.
 read_etcd_state_under_key_root() {
   local root="$1" prefixes=("/hosts/${HOST}" /instances/ "${@:2}")
   local requests response values value
@@ -3582,116 +1064,18 @@ read_etcd_state_under_key_root() {
   done | jq_decode_records -nce --arg root "${root}" /dev/fd/4 - 4<<<"${response}"
 }
 
-# == decode-records.jq
-
-# Turns the raw etcd keys that read_etcd_database_state has fetched into one JSON object. The object has Patroni's keys,
-# the instances, and a field for each folder of keys below plan-recovery/.
-# The first input is etcd's response. Each further input maps a gzipped value in that response to its contents.
-# Prints nothing if $root is not the Control Plane's key prefix.
-jq_decode_records() {
-  jq '
-    [input.responses[].Response[].kvs[]?] as $entries | ([inputs] | add) as $contents
-    | $entries | map({key: (.key | @base64d), value: (.value // "" | $contents[.] // (@base64d | (fromjson? // .)))})
-    | def below($prefix): map(select(.key | startswith($prefix)) | .key |= ltrimstr($prefix)) | from_entries;
-      select(below("\($root)/hosts/") != {})
-    | {recovery: (from_entries["plan-recovery"] // ""), incident: (from_entries["plan-recovery/incident"] // ""),
-      patroni: below("/patroni/"), resources: below("\($root)/resource_state/"),
-      instances: [below("\($root)/instances/")[] | {id: .instance_id, host: .host_id, database: .database_id,
-        scope: "\(.database_id):\(.node_name)", created_at}]}
-      + ([("accepted baselines cleared holds losses promotions quarantine removed repairs restore retired schemas",
-          "set-up timelines verdicts warnings" | . / " ")[]
-        as $folder | {($folder): below("plan-recovery/\($folder)/")}] | add)
-    # Keep a quarantine only if the `created_at` saved with it matches the instance'\''s. An instance that was
-    # removed and added again has the same id, but must not inherit the old quarantine.
-    | .quarantine as $records | .quarantine = [.instances[] | ($records[.id] | values) as $record
-      | select($record.created_at == .created_at) | . + $record]' "$@"
-}
-
 # ==== 21. The restore plan ============================================================================================
-
-# == summarize-nodes.jq
-
-# Reduces the state of the databases in etcd to the fields that the forecast needs. The rest must stay out of
-# the restore plan: Patroni keys can contain passwords, and other people may review the plan.
-jq_summarize_nodes() {
-  jq '
-    # Orders the names of hosts, nodes, instances and databases as people expect, with n2 before n10. In bash, sort -V
-    # does the same.
-    def natural_key: [[strings | scan("[0-9]+|[^0-9]+") | if test("^[0-9]") then tonumber else . end], .];
-    def unique_names: unique_by(natural_key);
-
-    .patroni as $keys
-    | {$writtenAt, incident, nodes: [.instances | group_by(.scope | natural_key)[] | .[0].scope as $scope
-      | {$scope, instances: map({id, host}), leader: $keys["\($scope)/leader"],
-        isPaused: ($keys["\($scope)/config"].pause == true)}]}' "$@"
-}
-
-# == collect-facts.jq
-
-# Builds the JSON object of facts about the cluster from which the restore plan is derived. describe_restore_plan_facts
-# passes most facts as arguments, and the rest as JSON objects on standard input.
-jq_collect_facts() {
-  jq '
-    def lines: split("\n")[] | select(. != "");
-    # Converts a string of digits to a number, and any other string to null.
-    def number: [select(test("^[0-9]+$")) | tonumber][0];
-
-    [$hosts | lines | split(" ")] as $rows
-    | {$host, $bundle, $recovery, $boot, $uptime, $time, $addresses, $source, tokenWindow: $invalidate_tokens,
-      progress: ($progress / " " | {state: .[0], latestRecovery: .[1]}),
-      options: ([$options | lines | capture("^(?<key>[^ ]+) (?<value>.*)")] | from_entries),
-      decisions: ($decisions / " " | map(. / "=" | {(.[0]): .[1]}) | add // {}),
-      destroyedHosts: ($destroyed / ","),
-      servers: [$rows[] | select(.[0] == "server") | {id: .[1], state: .[2], revision: (.[3] | number),
-        voters: (.[4] / ","), reportsNoLeader: (.[5] == "no"), marks: .[6:]}],
-      clients: [$rows[] | select(.[0] == "client") | {id: .[1], state: .[2]}],
-      data: {digest: (if $digest == "" then null else $digest end), fileRevision: ($file_revision | number),
-        isNewMachine: $is_new},
-      backups: [$backups | lines | split("\t") | {revision: (.[0] | number), created: (.[1] | number), path: .[2]}],
-      leaderSeenAt: ($leader_seen | number),
-      backup: null, earlier: null, databases: null}
-      + add' "$@"
-}
-
-# == plan.sh
-
-# Reads the facts that check.sh has collected, and prints the restore plan with a checksum, which reveals later edits.
-derive_restore_plan() {
-  local plan checksum
-  plan=$(jq_plan_restore -cS)
-  checksum=$(sha256sum <<<"${plan}")
-  jq --arg checksum "${checksum%% *}" '{format, $checksum} + del(.facts) + {facts}' <<<"${plan}"
-}
-
-# Prints the effects of the restore plan in the given file, as lines of SUBJECT KIND TEXT, for the confirmation prompt.
-list_restore_effects() { jq -r '.effects[] | "\(.subject) \(.kind) \(.text)"' "$1"; }
-
-describe_irreversible_restore_effects() { jq -r '[.irreversible[].text] | join("; ") + "."' "$1"; }
-
-# Explains why the restore plan holds every database node with replicas, if that could surprise the operator. There are
-# two such cases: --no-partition was given but has no effect, or the script could not ask about a network partition.
-explain_why_nodes_are_held() {
-  local file="$1"
-  local reason
-  local -A explanation=(
-    [backup]='a backup is restored'
-    [requested]='you have asked this recovery to hold promotions'
-    [unread]="the check could not read the revision of ${HOST}"
-    [restarted]="etcd on ${HOST} has stopped or restarted since it lost quorum, or was too slow to answer"
-    ['leader-seen']="another server was seen with a leader, or about to elect one, while ${HOST} had none"
-  )
-  reason=$(jq -r '.promotion.reason | values' "${file}")
-  if [[ "${reason}" == 'partition' ]]; then
-    if can_prompt_operator; then return 0; fi
-    inform_once "The absent servers may have kept running behind a network partition, so any database node with replicas stays read-only until its instances have been compared"
-  elif [[ -n "${reason}" && -n "${OPTIONS['--no-partition']:-}" ]]; then
-    warn "--no-partition has no effect, because ${explanation["${reason}"]}"
-  fi
-}
+# Turns what check.sh has observed into the restore plan, which the operator confirms before phase 1. Bash only collects
+# the facts. One jq program derives every decision from those facts, and from nothing else. Before each later phase,
+# guards verify that the plan still fits.
+#
+# State in $RUN_DIR: current, hold-promotions, id, old-logins, restore-plan.json, revision, snapshot.db, source
+# State in plan-recovery/, on disk or in etcd: leader-seen
 
 # == plan-restore.jq
 
 # Reads the facts that check.sh has collected, and prints the restore plan. derive_restore_plan adds its checksum.
+# Decides: what phases 1 to 4 do.
 jq_plan_restore() {
   jq '
     # Decides whether phase 3 keeps the primary of each database node with replicas, or holds all such nodes.
@@ -3701,6 +1085,7 @@ jq_plan_restore() {
     # a missed failover, and a network partition is ruled out.
     # Only the operator can rule out a partition, because from this host it can look like a power failure.
     # Evidence of a missed failover overrides what the operator says.
+    # Decides: whether a replica may be promoted without being compared.
 
     # Returns this host'\''s entry in the list of servers.
     def own: .host as $host | .servers[] | select(.id == $host);
@@ -3951,30 +1336,6 @@ jq_plan_restore() {
       facts: .}' "$@"
 }
 
-# ==== 20. Questions for the operator ==================================================================================
-# On a terminal, recover.sh asks the operator for the facts that it cannot observe. Each answer sets a command-line
-# option, so the scripts behave exactly as if that option had been typed. Each run asks again.
-
-# == format-effects.jq
-
-# Formats the effects of a script as a table for the confirmation prompt. Each input line has a subject
-# (such as a host or a database node), the kind of effect, and its description. A table of more than 14 rows
-# is shortened by merging rows with the same description. $all turns that off.
-jq_format_effects() {
-  jq '
-    def in_order_by(key): to_entries | group_by(.value | key) | sort_by(.[0].key) | map(map(.value));
-    # Joins a list of names for one table row, and shortens a list of more than eight. The line "Cannot be undone" names
-    # everything that is destroyed, however long that list is.
-    def abridge: if length == 1 then first
-      elif length > 8 then "each of \(.[:2] | join(", ")) and \(length - 2) more" else "each of \(join(", "))" end;
-
-    [inputs | capture("^(?<subject>[^ ]+) [^ ]+ (?<outcome>.*)")] | in_order_by(.) | map(first) | [in_order_by(.subject)[][]]
-    | if $all or length <= 14 then .
-      else in_order_by(.outcome) | map({subject: (map(.subject) | abridge), outcome: .[0].outcome}) end
-    | ([0, (.[].subject | length | select(. <= 24))] | max) as $width
-    | .[] | "  \(.subject)\(" " * ([$width - (.subject | length), 0] | max + 2))\(.outcome)"' "$@"
-}
-
 # ==== 5. State ========================================================================================================
 
 # == phases.sh
@@ -3999,12 +1360,18 @@ require_finished_phase_1() {
   require_matching_recovery_number
 }
 
-# Sets APPLIED_PLAN, APPLIED_UPTIME and ORIGINAL_DIGEST from what phase 1 saved. They are empty if it has not finished.
-# shellcheck disable=SC2034  # no script reads all of these
-load_phase_1_checkpoint() {
-  local -A RECORDED
-  load_step_record
-  read -r _ APPLIED_PLAN APPLIED_UPTIME ORIGINAL_DIGEST <<<"${RECORDED[prepare]:-}"
+# ==== 4. Service ======================================================================================================
+
+# == swarm/docker.sh
+
+# Exits unless the Swarm has a leader.
+require_swarm_leader() {
+  if poll_until "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader; then return 0; fi
+  if [[ "${LAST_STATE}" != 'none' ]]; then
+    die 75 'could not ask Docker whether the Swarm has a leader' 'correct the error above, then run this script again'
+  fi
+  die_timed_out 'the Swarm has no leader, or Docker does not answer' \
+    'start its other managers or, if they are lost, run: docker swarm init --force-new-cluster; then run this script again'
 }
 
 # ==== 21. The restore plan ============================================================================================
@@ -4035,15 +1402,6 @@ require_restore_plan_still_valid() {
   require_no_concurrent_recovery
 }
 
-# Locks etcd's database file. etcd needs the same lock, so it cannot start on that file. The calling phase has opened
-# the file as descriptor 6, so the lock lasts until that phase exits.
-lock_etcd_database() {
-  local file="$1"
-  if [[ -e "${file}" ]] && ! take_lock "${DEADLINE_STOP}" 6; then
-    die 78 "a process has ${DATA_DIR}/${file} open" 'stop that process (fuser -v lists it), then run this script again'
-  fi
-}
-
 # Exits unless every server that was running in phase 1 still answers, or was stopped by this recovery. If a server has
 # gone missing, someone may have stopped it to run a second recovery there. Two recoveries would cause split brain.
 require_no_concurrent_recovery() {
@@ -4055,12 +1413,6 @@ require_no_concurrent_recovery() {
         "make sure that nobody else is recovering that host, then run ${PREPARE_SCRIPT} again and confirm that ${host} is fenced"
     fi
   done
-}
-
-# Prints `running` if another server's etcd is listening. Otherwise prints the state of that server's service.
-probe_surviving_server() {
-  local host="$1"
-  if is_listening "${PEER_URL_OF["${host}"]}"; then echo running; else probe_remote_control_plane "${host}"; fi
 }
 
 # Exits unless the other servers still have no leader and no majority, and none has newer data. A fenced host may have
@@ -4094,174 +1446,140 @@ require_previous_phase_done() {
   fi
 }
 
-# ==== 6. Quorum =======================================================================================================
-
-# == old-cluster.sh
-# The old cluster can run without this host: behind a network partition, or when its servers boot again. Patroni may
-# then promote a replica there, and this host's etcd data would not show that promotion.
-
-# Prints the revision at which the restore plan takes this host's etcd data to be current, or nothing if it does not.
-get_trusted_revision() { get_restore_plan_field .promotion.currentRevision; }
-
-# Succeeds if the restore plan treats this host's etcd data as current, although the old cluster has gone on without it.
-# The evidence is the file plan-recovery/leader-seen. It counts only until this host's revision has risen.
-has_seen_old_cluster_leader() {
-  local revision
-  if [[ ! -e plan-recovery/leader-seen ]]; then return 1; fi
-  revision=$(get_trusted_revision) || abort
-  [[ -n "${revision}" ]] && ((revision <= $(<plan-recovery/leader-seen)))
-}
-
 # ==== 5. State ========================================================================================================
 
-# == read-restore-plan.jq
+# == restore-plan.sh
+# The restore plan lists everything that phases 1 to 4 will do. check.sh writes it, and phase 1 stores it in RUN_DIR.
 
-# Converts a restore plan into lines for bash. Line 1 is the plan without its checksum, so that the caller
-# can recompute the checksum. Each further line is NAME VALUE, for a field that the phases use.
-jq_read_restore_plan() {
-  jq '
-    [inputs] | select(length == 1)[0]
-    | del(.checksum), ({checksum, format, steps, fence, survivors} + .promotion + .facts.options
-      + (.facts | {recoveryHost: .host, bundle, recovery, boot, uptime, addresses, fileRevision: .data.fileRevision})
-      + {decisions: [.facts.decisions | to_entries[] | "\(.key)=\(.value)"]}
-      + (.facts.backup | {backupFile: .file, backupRevision: .revision, backupMember: .member})
-      + (.facts.orchestrator | del(.settings))
-      + (.facts.servers | map({"server:\(.id)": [.state, .revision // "unknown"]}) | add)
-      | to_entries[] | select(.value) | "\(.key) \([.value] | flatten | map(tostring) | join(" "))")' "$@"
+# Exits unless the restore plan is from this boot, and has not expired. It expires an hour after `event`, which is the
+# check or phase 1. `since` is the system's uptime at that event, and `fix` is the advice for the error message.
+require_unexpired_plan() {
+  local event="$1" since="$2" fix="$3"
+  local uptime
+  uptime=$(get_uptime)
+  if [[ "${RESTORE[boot]}" != "$(</proc/sys/kernel/random/boot_id)" ]]; then
+    die 78 "this machine has rebooted since ${event}" "${fix}"
+  elif ((uptime - since >= 3600)); then
+    die 78 "the restore plan has expired: ${event} ran more than an hour ago" "${fix}"
+  fi
 }
 
-# ==== 4. Service ======================================================================================================
+# ==== 1. Base =========================================================================================================
 
-# == hosts.sh
-# Decides at run time which host this machine is, which host is the recovery host, and which host a script acts on. (A
-# script in a host's own folder has that host's values compiled in.) These functions only pick hosts from the inventory.
-# The preflight checks then verify the choice.
+# == heartbeat.sh
+# Prints "Still working" whenever a script has printed nothing for a while, so that it does not appear to hang.
 
-# Identifies this machine in the inventory. Sets HOST, and that host's addresses, paths and service name.
-# shellcheck disable=SC2034  # no script reads all of these
-select_local_host() {
-  local server
-  HOST="${OPTIONS[--host]:-}"
-  if [[ -z "${HOST}" ]]; then HOST=$(find_local_host); fi
-  require_known_host "${HOST}"
-  ADDRESS="${ADDRESSES_OF["${HOST}"]%% *}" MACHINE_ID="${MACHINE_ID_OF["${HOST}"]:-}" DATA_DIR="${DATA_DIR_OF["${HOST}"]}"
-  API_URL="${API_URL_OF["${HOST}"]}" CLIENT_URL="${CLIENT_URL_OF["${HOST}"]:-}" PEER_URL="${PEER_URL_OF["${HOST}"]}"
-  SERVICE="${SERVICE_OF["${HOST}"]}"
-  STACK_SERVICE="${SERVICE#"${STACK}_"}" STACK_PATH="${STACK_FILE:-${DATA_DIR}/plan-recovery/stack.yaml}"
-  OTHER_SERVERS=()
-  for server in "${SERVERS[@]}"; do
-    if [[ "${server}" != "${HOST}" ]]; then OTHER_SERVERS+=("${server}"); fi
+# Prints "Still working" after every 15 s of silence. Reads events from standard input: `output` resets the timer,
+# `step TITLE` names a step that is not on the screen, and `question PID` pauses the notices during a prompt. If the SSH
+# session drops during a prompt, this kills the prompting process, so that the script releases its lock.
+# Trusted: it signals only the process of this script that waits at a prompt.
+print_still_working_notices() {
+  local event last='output' step='' silent=0 status
+  while kill -0 "$$"; do
+    status=0
+    read -rt 15 event || status=$?
+    if ((status == 0)) && [[ "${event}" == 'step '* ]]; then
+      step=": ${event#step }"
+    elif ((status == 0)); then
+      last="${event}" silent=0
+    elif ((status <= 128)); then
+      break # the script has exited
+    elif [[ "${last}" == 'output' ]] && kill -0 "$$"; then
+      silent=$((silent + 15))
+      print_line "Still working (${silent} s)${step}"
+    elif [[ "${last}" == 'question '* ]] && has_session_dropped; then
+      kill "${last#question }" || true
+    fi
   done
 }
 
-# Prints this machine's host ID. Runs in a subshell, because load_new_addresses would change the caller's variables.
-find_local_host() (
-  require_commands getent ip
-  load_new_addresses "${DATA_DIR_OF[@]}"
-  if [[ -n "${OPTIONS[--address]:-}" ]]; then require_valid_address_option; fi
-  identify_local_host
-  echo "${HOST}"
-)
+# == tools.sh
 
-# Sets HOST for a backup script, which then uses this server's own etcd and API. Exits on a client host (no etcd).
-select_local_server() {
-  select_local_host
-  if ! is_one_of "${HOST}" "${SERVERS[@]}"; then
-    die 78 "${HOST} is a client host, which has no etcd" "run this script on one of: ${SERVERS[*]}"
+# Puts the tools that ship in the bundle first in PATH, after verifying their checksums, and sets BUNDLED_TOOLS_DIR.
+# Trusted: it puts only the reviewed tools in PATH.
+use_bundled_tools() {
+  local architecture expected folder
+  if ((${#BUNDLED_TOOLS[@]} == 0)); then return; fi
+  architecture=$(uname -m)
+  architecture="${architecture/#x86_64/amd64}"
+  architecture="${architecture/#aarch64/arm64}"
+  expected=$(printf '%s\n' "${BUNDLED_TOOLS[@]}" | grep "  ${architecture}/") || expected=''
+
+  for folder in "${SELF%/*}"{,/..}; do
+    if [[ -z "${expected}" || ! -f "${folder}/SHA256SUMS" || ! -d "${folder}/tools/${architecture}" ]]; then
+      continue
+    fi
+    BUNDLED_TOOLS_DIR=$(realpath -- "${folder}/tools/${architecture}")
+    require_bundled_tool_checksums "${folder}/tools" "${architecture}" "${expected}"
+    PATH="${BUNDLED_TOOLS_DIR}:${PATH}"
+    debug "Using the bundled tools in ${BUNDLED_TOOLS_DIR}"
+    return
+  done
+  info "This copy of the bundle has no tools/${architecture}: using this host's tools"
+}
+
+# Verifies the checksums of the bundled tools. Skips the check if a parent script, such as recover.sh, has made it and
+# no tool has changed since. Hashing takes about a second, which would prolong the outage in each of phases 2 to 4.
+require_bundled_tool_checksums() {
+  local folder="$1" architecture="$2" expected="$3"
+  local files found
+  if files=$(get_file_attributes '%p %D %i %s %C@' "${BUNDLED_TOOLS_DIR}"/* 2>&1) \
+    && [[ "${PLAN_VERIFIED_TOOLS:-}" == "${expected} ${files}" ]]; then
+    return
   fi
-  use_recovery_host "${HOST}"
-}
-
-require_known_host() {
-  local host="$1"
-  if ! is_one_of "${host}" "${HOSTS[@]}"; then die 64 "${host} is not a host of this cluster" "choose from: ${HOSTS[*]}"; fi
-}
-
-# Exits if this bundle cannot use the given host as the recovery host.
-require_possible_recovery_host() {
-  local host="$1"
-  if ! is_one_of "${host}" "${SERVERS[@]}"; then
-    die 64 "${host} is not a server" "choose from: ${RECOVERY_HOSTS[*]}"
-  elif ! is_one_of "${host}" "${RECOVERY_HOSTS[@]}"; then
-    die 64 "this bundle can recover only on ${RECOVERY_HOSTS[*]}" "recover on ${host} ${OTHER_BUNDLE_ADVICE}, or else on ${RECOVERY_HOSTS[*]}"
+  debug 'Verifying the bundled tools'
+  found=$(cd -- "${folder}" && get_output_allowing_failure '^1 .*(no such file|is a directory)' sha256sum -- "${architecture}"/*)
+  if [[ "${found}" != "${expected}" ]]; then
+    die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \
+      "copy the reviewed bundle again, or remove its tools/ to use this host's tools"
   fi
+  require_executable_tools "${BUNDLED_TOOLS_DIR}"
+  export PLAN_VERIFIED_TOOLS="${expected} ${files}"
 }
 
-# Sets RECOVERY_HOST and its endpoints. Also sets PLAN, the prefix in the names of the recovery directories.
-# shellcheck disable=SC2034  # no script reads all of these
-use_recovery_host() {
-  local address
-  RECOVERY_HOST="$1"
-  PLAN="${CLUSTER}-${RECOVERY_HOST}-${RUN_DIGEST}" PREPARE_SCRIPT="${RECOVERY_HOST}/1-prepare.sh"
-  RECOVERY_API="${API_URL_OF["${RECOVERY_HOST}"]}" RECOVERY_ETCD="${CLIENT_URL_OF["${RECOVERY_HOST}"]}"
-  address="${RECOVERY_API#*://}"
-  RECOVERY_MANAGER="${address%:*}:2377"
-  set_rejoin_advice "${HOST}"
+# #### Rarer core ######################################################################################################
+
+# ==== 1. Base =========================================================================================================
+
+# == heartbeat.sh
+
+# Kills the process that prints "Still working", and waits for it to exit.
+# Trusted: it signals only processes that this script has started.
+stop_heartbeat() {
+  if [[ -z "${HEARTBEAT_PID:-}" ]]; then return 0; fi
+  kill -KILL "${HEARTBEAT_PID}"
+  wait_for_killed_processes "${HEARTBEAT_PID}"
 }
 
-# Sets REJOIN_ADVICE to what the operator can do if a host has lost its credentials.
-# shellcheck disable=SC2034  # only some scripts read it
-set_rejoin_advice() {
-  local host="$1"
-  REJOIN_ADVICE="run on ${RECOVERY_HOST}: bash recover.sh --replace ${host} --remove-running ${host}; then on ${host}: bash recover.sh"
-  if [[ "${host}" == "${RECOVERY_HOST}" ]]; then REJOIN_ADVICE="restore the credentials of ${host} from a backup archive"; fi
+# == processes.sh
+# Ends a script's background jobs when it exits. Also ends their child processes, because jobs do not forward signals.
+
+# Terminates all background jobs and their child processes. Every process is suspended first. A running process could
+# otherwise start a new child, or report an error when its child is terminated.
+# Trusted: it signals only processes that this script has started.
+stop_background_jobs() {
+  local running pid frozen
+  local -a pids
+  running=$(jobs -p)
+  frozen=$(for pid in ${running}; do freeze_process_tree "${pid}"; done)
+  read -ra pids <<<"${frozen}"
+  if ((${#pids[@]} == 0)); then return 0; fi
+  kill -TERM "${pids[@]}"
+  kill -CONT "${pids[@]}"
+  wait_for_killed_processes "${pids[@]}"
 }
 
-# #### Rarer paths #####################################################################################################
-
-# ==== 3. Cluster ======================================================================================================
-
-# == api.sh
-
-# Prints a host's name if its API is up.
-print_host_if_serving() {
-  local host="$1"
-  if ! is_listening "${API_URL_OF["${host}"]}" 1.3; then return 0; fi
-  probe_api "${API_URL_OF["${host}"]}" 2 | sed -n "s/^serving\$/${host}/p"
-}
-
-# ==== 4. Service ======================================================================================================
-
-# == swarm/docker.sh
-
-# Succeeds if a Swarm service, network, secret or config exists. Always fails on a worker, or without a Swarm leader.
-has_swarm_object() {
-  local kind="$1" name="$2"
-  is_successful "^1 .*(no such (${kind}|object)| not found|not a swarm manager|does not have a leader)" \
-    retry_once docker_once "${kind}" inspect "${name}"
-}
-
-# == swarm/installation.sh
-
-# Prints the version that this host's service runs, or nothing if it has no container.
-get_installed_version() {
-  local image
-  image=$(get_latest_container | jq -r '.Config.Image // empty')
-  if [[ "${image%@*}" == *:* ]]; then get_image_tag "${image}"; fi
-}
-
-# Prints the tag of an image reference.
-get_image_tag() {
-  local name="${1%@*}"
-  if [[ "${name##*/}" == *:* ]]; then echo "${name##*:}"; else echo latest; fi
-}
-
-# == swarm/registry.sh
-
-# Succeeds if a registry serves an image. The request goes through the Docker daemon, which has the proxy and registry
-# settings that a pull would use.
-is_image_in_registry() {
-  local image="$1" seconds="${2:-30}"
-  http_request "${seconds}" -f -o /dev/null --unix-socket "${DOCKER_SOCKET}" \
-    "http://docker/distribution/${image}/json" && return 0
-  is_http_or_network_error || abort
-  return 1
-}
-
-# Succeeds if an image reference has a tag. A colon before the last slash belongs to the registry's port.
-has_image_tag() {
-  local name="${1%@*}"
-  [[ "${name##*/}" == *:* ]]
+# Suspends a process and its descendants, and prints their IDs. The descendants of a child script are skipped, because
+# that script stops them itself.
+# Changes for its caller: suspends the given process.
+freeze_process_tree() {
+  local pid="$1"
+  local child children=''
+  kill -STOP "${pid}" || return 0
+  printf '%s ' "${pid}"
+  if grep -qsx "${pid}" "${SCRATCH}"/child-script.*; then return 0; fi
+  read -r children <"/proc/${pid}/task/${pid}/children"
+  for child in ${children}; do freeze_process_tree "${child}"; done
 }
 
 # ==== 6. Quorum =======================================================================================================
@@ -4281,219 +1599,9 @@ require_no_client_host_api_up() {
 
 # ==== 7. Archives =====================================================================================================
 
-# == archive.sh
-
-# Verifies the SHA-256 that etcd appends to a snapshot, because "etcdutl snapshot status" ignores that checksum.
-has_valid_snapshot_checksum() {
-  local file="$1" expected actual
-  expected=$(tail -c 32 -- "${file}" | od -An -v -tx1 | tr -d ' \n') || abort
-  actual=$(head -c -32 -- "${file}" | sha256_of_stdin) || abort
-  [[ "${actual}" == "${expected}" ]]
-}
-
-# Prints the voting members in a snapshot, by searching the file for their JSON records. The pattern skips learners,
-# whose records have an extra field before the name. A recently removed member may still be found in a free page of the
-# file. At worst, the operator then has to fence one more host.
-get_snapshot_voters() {
-  local file="$1"
-  { grep -azoE '"peerURLs":\[[^]]*\],"name":"[[:alnum:]._-]+"' -- "${file}" || has_exit_status 1; } | tr '\0' '\n' \
-    | sed -n 's/.*"name":"\(.*\)"/\1/p' | sort -u
-}
-
-# Verifies a bare etcd snapshot or a copy of etcd's database file, and describes it in a new manifest.json.
-open_bare_snapshot() {
-  local file="$1" directory="$2" size created facts voters
-  size=$(get_file_size "${file}")
-  created=$(get_modification_time "${file}")
-  # etcd's database file consists of whole pages, and a saved snapshot adds a 32-byte checksum. The checksum is verified
-  # first, because a damaged page can make etcdutl use all the memory that it can get.
-  if ((size % 512 == 32)); then
-    has_valid_snapshot_checksum "${file}" || reject_backup "${file}" 'is damaged: its checksum does not match'
-  elif ((size == 0 || size % 512 != 0)); then
-    reject_backup "${file}" 'is truncated, or is not a backup'
-  fi
-  facts=$(get_snapshot_metadata "${file}")
-  if [[ -z "${facts}" ]]; then reject_backup "${file}" 'is damaged, or is not a backup: etcdutl cannot read it'; fi
-  voters=$(get_snapshot_voters "${file}")
-  jq --argjson created "${created}" --arg voters "${voters}" '. + {$created, host: null, voters: ($voters / "\n")}' \
-    <<<"${facts}" >"${directory}/manifest.json"
-}
-
-# Extracts the manifest, and exits unless it is intact, in a known format and from this cluster.
-unpack_manifest() {
-  local file="$1" archive_head="$2" directory="$3" format cluster
-  if ! is_tar_archive_readable tar -xf - -C "${directory}" --occurrence manifest.json manifest.sha256 \
-    <"${archive_head}" \
-    || ! has_matching_checksums "${directory}" <"${directory}/manifest.sha256"; then
-    reject_backup "${file}" 'is damaged, or is not a backup: it has no valid manifest'
-  fi
-  format=$(jq -r .format "${directory}/manifest.json")
-  if [[ "${format}" != 'backup/1' ]]; then
-    die 78 "${file} has the unknown format ${format}" 'use the bundle that made this backup'
-  fi
-  cluster=$(jq -r .cluster "${directory}/manifest.json")
-  if [[ "${cluster}" != "${CLUSTER}" ]]; then
-    die 78 "${file} is a backup of cluster ${cluster}, not ${CLUSTER}" \
-      "use a backup of ${CLUSTER}, or the bundle of ${cluster}"
-  fi
-}
-
-# Verifies the files in a backup archive against its manifest, and extracts every file except the etcd snapshot.
-open_archive() {
-  local file="$1" directory="$2" checksums names size
-  local archive_head="${directory}/head.tar" manifest="${directory}/manifest.json"
-  require_gnu_tar
-  read_archive_head "${file}" "${directory}"
-  size=$(get_file_size "${file}")
-  if is_plain_archive "${directory}" && ((size % 10240 != 0)); then
-    reject_backup "${file}" 'is truncated: it ends in the middle of a tar record'
-  fi
-  unpack_manifest "${file}" "${archive_head}" "${directory}"
-
-  checksums=$(jq -r '.files | del(."snapshot.db") | to_entries[] | "\(.value)  \(.key)"' "${manifest}")
-  names=$(cut -c 67- <<<"${checksums}")
-  if ! is_tar_archive_readable tar -xf "${archive_head}" -C "${directory}" --occurrence --no-recursion \
-    --verbatim-files-from -T - <<<"${names}" || ! has_matching_checksums "${directory}" <<<"${checksums}"; then
-    reject_backup "${file}" 'is truncated or damaged: its certificates and configuration do not match the manifest'
-  fi
-  rm -- "${archive_head}"
-
-  # Verify the snapshot. To save time, --apply and --skip-snapshot skip this check for a large snapshot. That is safe
-  # with --apply, because extract_snapshot verifies the snapshot later, before anything is stopped.
-  size=$(jq '.size // 0' "${manifest}")
-  if [[ -z "${OPTIONS[--apply]:-}${OPTIONS['--skip-snapshot']:-}" ]] || ((size < 16 * 1024 * 1024)); then
-    verify_archived_snapshot "${file}" "${directory}"
-  fi
-}
-
-# Verifies a backup of any format, and exits if the backup is unusable. Writes only to the given directory:
-# manifest.json and, for an archive, the certificates and configuration.
-open_backup() {
-  local file="$1" directory="$2" format version ca
-  require_responding_file_system "${file}" 'start the file server, or use another copy of the backup'
-  if [[ -p "${file}" ]]; then die 78 "${file} is a pipe, but a backup is read several times" 'save it as a file'; fi
-  if [[ ! -f "${file}" ]]; then die 78 "backup ${file} not found" 'copy it to this host, or correct the path'; fi
-  mkdir -p -- "${directory}"
-  format=$(get_backup_format "${file}")
-  if [[ "${format}" == 'snapshot' ]]; then
-    open_bare_snapshot "${file}" "${directory}"
-  else
-    open_archive "${file}" "${directory}"
-  fi
-  version=$(jq -r .storageVersion "${directory}/manifest.json")
-  if [[ ! "${version}" =~ ^3\.[56](\.|$) ]]; then
-    die 78 "${file} has etcd storage version ${version}, not 3.6" 'use a backup from etcd 3.5 or 3.6 that has never been opened by a later etcd release'
-  fi
-  ca=$(jq -r .ca "${directory}/manifest.json")
-  if [[ -z "${ca}" ]]; then
-    die 78 "${file} is not a Control Plane backup: it contains no join token" "use a backup of ${CLUSTER}"
-  fi
-}
-
-# == encoding.sh
-
-# Detects a backup's format from its first bytes. Prints `archive`, `snapshot`, or the program that decrypts or
-# decompresses the file.
-get_backup_format() {
-  local file="$1" magic
-  magic=$(head -c 13 -- "${file}" | od -An -v -tx1 | tr -d ' \n') || return
-  case "${magic}" in
-    6d616e69666573742e6a736f6e) echo archive ;;                   # manifest.json
-    6167652d656e6372* | 2d2d2d2d2d424547494e204147) echo 'age' ;; # age-encr, -----BEGIN AG
-    1f8b*) echo 'gzip' ;;
-    28b52ffd*) echo 'zstd' ;;
-    fd377a585a*) echo 'xz' ;;
-    425a68*) echo 'bzip2' ;;
-    *) echo snapshot ;;
-  esac
-}
-
-# Exits unless any key given with --identity is non-empty.
-# Saves that age private key in the in-memory scratch directory, because a key from a pipe can be read only once.
-load_age_private_key() {
-  local identity="${OPTIONS[--identity]:-}"
-  if [[ -z "${identity}" || -e "${SCRATCH}/identity" ]]; then return; fi
-  read_age_private_key "${identity}" >"${SCRATCH}/identity"
-  if [[ ! -s "${SCRATCH}/identity" ]]; then
-    die 64 "--identity ${identity} is empty" 'check the command that prints the key; a pipe can be read only once'
-  fi
-}
-
-read_age_private_key() {
-  local identity="$1"
-  if [[ "${identity}" == '-' && -t 0 ]]; then
-    ask_for_secret 'Paste the age private key' AGE-
-  elif [[ "${identity}" == '-' ]] || [[ -r "${identity}" && ! -d "${identity}" ]]; then
-    cat -- "${identity}"
-  else
-    die 64 "key file ${identity} not found" \
-      'correct the path after --identity. sudo does not pass on <(COMMAND), so pipe the key into --identity - instead'
-  fi
-}
-
-# Exits if the program that decrypts or decompresses a backup is missing, or if age has no private key.
-require_decoder() {
-  local file="$1" decoder="$2"
-  if [[ "${decoder}" == 'age' && -z "${OPTIONS[--identity]:-}" ]]; then
-    exit_to_prompt_for_option "A key is needed: ${file} is encrypted" --identity -
-    die 64 "${file} is encrypted" 'add --identity KEYFILE, the file with the age private key'
-  elif ! type -P "${decoder}" >/dev/null; then
-    die 69 "${decoder} is not installed, and is needed to read ${file}" \
-      "install it, or run \"${decoder} -d\" on another machine and use the resulting file"
-  elif [[ "${decoder}" == 'age' ]]; then
-    load_age_private_key
-  fi
-}
-
-# Decrypts and decompresses the first 16 MiB of an archive into head.tar in the given directory. That much includes
-# every file except the snapshot. Also lists the programs that it used, such as age and gzip, in the file "decoders".
-read_archive_head() {
-  local file="$1" directory="$2"
-  local format error status size
-  local -a decoders=()
-  head -c 16M -- "${file}" >"${directory}/head.tar"
-  while true; do
-    format=$(get_backup_format "${directory}/head.tar")
-    if [[ "${format}" == 'archive' ]]; then break; fi
-    if [[ "${format}" == 'snapshot' ]] || ((${#decoders[@]} > 3)); then
-      die 78 "${file} is not a backup archive, even after decoding it with ${decoders[*]}" \
-        "if it is a bare etcd snapshot, unpack it with ${decoders[0]} -d and use the resulting file"
-    fi
-    require_decoder "${file}" "${format}"
-    decoders+=("${format}")
-    status=0
-    error=$({ decode_backup "${decoders[@]}" <"${file}" | head -c 16M >"${directory}/head.tar"; } 2>&1) || status=$?
-    size=$(get_file_size "${directory}/head.tar")
-    # After 16 MiB, head closes the pipe, which makes the decoding program fail. So ignore an error at that size.
-    if ((size == 16 * 1024 * 1024 || (status == 0 && size > 0))); then continue; fi
-    is_decoder_result_conclusive "${status}" "${error}" || report_program_failure "${format}" "${status}" "${error}"
-    if [[ "${format}" != 'age' ]] || ((size > 0)); then
-      reject_backup "${file}" "is truncated or damaged: ${error//$'\n'/ }"
-    fi
-    die 78 "cannot decrypt ${file} with ${OPTIONS[--identity]} (${error%%$'\n'*})" \
-      'use a private key that matches before.recipients; if this key already matches, the backup is truncated or damaged'
-  done
-  echo "${decoders[*]}" >"${directory}/decoders"
-}
-
-# == files.sh
-
-# Remembers the directory of an extracted backup, as the fallback for any file that this machine lacks.
-use_archive_files() { ARCHIVE_DIR="$1"; }
-
 # == version.sh
 # Compares Control Plane versions. A newer release migrates the data in etcd irreversibly, and an older release cannot
 # read the migrated data.
-
-# Converts a version to MAJOR * 1000 + MINOR, so that releases can be compared. Prints 0 for a development build.
-get_release_number() {
-  local version="$1"
-  if [[ "${version}" =~ ^v?([0-9]+)\.([0-9]+) ]]; then
-    echo "$((10#${BASH_REMATCH[1]} * 1000 + 10#${BASH_REMATCH[2]}))"
-  else
-    echo 0
-  fi
-}
 
 # Checks that a Control Plane's version (`actual`) matches the version that wrote the etcd data (`expected`). An older
 # release is refused, and a newer release needs --allow-upgrade. A development build has no release number, so it only
@@ -4551,37 +1659,9 @@ require_version_fits_backup() {
 
 # ==== 8. Swarm ========================================================================================================
 
-# == images.sh
-# Makes sure that container images are available, even without a registry or with pulls disabled. See no-registry.md.
-
-has_image() {
-  local image="$1"
-  is_successful '^1 .*(no such (image|object)|invalid reference)' retry_once docker_once image inspect "${image}"
-}
-
-# Prints the image of this host's latest Control Plane container, or nothing if there is no container. This also works
-# on a Swarm worker.
-probe_control_plane_image() {
-  local id
-  id=$(docker_once ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}") || return
-  if [[ -n "${id}" ]]; then docker_once inspect --format '{{.Config.Image}}' "${id}"; fi
-}
-
-# Prints a reference to a local copy of the given image, or nothing. Looks for the image's tag first. An untagged copy
-# is found by its digest, which comes from the Control Plane's last container or from the backup.
-find_local_image() {
-  local image="$1"
-  local own recorded candidate
-  if has_image "${image}"; then echo "${image}" && return; fi
-  own=$(retry_once probe_control_plane_image)
-  recorded=$(get_backup_metadata .image)
-  for candidate in ${own} ${recorded}; do
-    if ! has_image_tag "${candidate}" || ! is_one_of "${candidate%@*}" "${image}" "${image}:latest"; then continue; fi
-    if has_image "${candidate}"; then echo "${candidate}" && return; fi
-  done
-}
-
 # == stack-checks.sh
+# Checks that a new Swarm could run this host's Control Plane from a stack file. Phase 1 uses these checks, and so does
+# the rehearsal (the scheduled test restore of a backup).
 
 # Exits unless the stack file is valid, and everything that it needs is available: files, mounts and the image.
 require_deployable_stack() {
@@ -4713,75 +1793,6 @@ require_usable_stack_image() {
   fi
 }
 
-# == stack-reader.sh
-
-# Succeeds if a stack file uses an environment variable that has no default.
-has_stack_variables() {
-  local file="$1"
-  has_match -E '^([^#$]|[$][$]|[$]\{\w+:?[-+])*[$](\{\w+(\}|:?[?])|[A-Za-z_])' -- "${file}"
-}
-
-# Prints the image of a service, by default this host's.
-get_stack_image() {
-  local stack="$1" service="${2:-${SERVICE}}"
-  get_stack_values "${stack}" "/services/${service#"${STACK}_"}/image" | tail -n 1
-}
-
-# Converts each path on standard input to an absolute path. Relative paths start at the directory of the deployed stack
-# file.
-resolve_stack_paths() {
-  local path
-  while IFS= read -r path; do
-    if [[ "${path}" != /* ]]; then path="${STACK_PATH%/*}/${path}"; fi
-    realpath --canonicalize-missing --no-symlinks -- "${path}"
-  done
-}
-
-# Prints the env files, secrets and configs that a stack file refers to. "docker stack deploy" needs them all.
-list_files_needed_by_stack() {
-  local stack="$1"
-  get_stack_values "${stack}" '/(services/[^/]+/env_file|(secrets|configs)/[^/]+/file)' | resolve_stack_paths | sort -u
-}
-
-# Prints the paths on the host that this host's service mounts. Named volumes are left out.
-list_stack_mounts() {
-  local stack="$1"
-  {
-    get_stack_values "${stack}" "/services/${STACK_SERVICE}/volumes" | sed -n 's/:.*//p'
-    get_stack_values "${stack}" "/services/${STACK_SERVICE}/volumes/source"
-  } | sed -n '/^[./]/p' | resolve_stack_paths
-}
-
-# Prints KIND NAME for each secret, config and network that a service uses, but that the stack does not create.
-list_stack_external_resources() {
-  local stack="$1"
-  awk -F '\t' '
-    { split($1, key, "/"); object = key[2] " " key[3] }
-    key[2] == "services" { used[key[4] " " $2]; used[key[4] " " key[5]] }
-    key[2] !~ /^(secrets|configs|networks)$/ { next }
-    key[4] == "external" && $2 != "false" { external[object] = key[3] }
-    key[4] == "name" || key[5] == "name" { names[object] = $2 }
-    END {
-      for (object in external) {
-        name = (object in names) ? names[object] : external[object]
-        if (object in used) print substr(object, 1, index(object, " ") - 2), name
-      }
-    }' <<<"${stack}" | sed -E '/^network (host|bridge|none)$/d' | sort
-}
-
-# Prints NAME=VALUE for the variables of this host's service. If a name appears twice, the later value applies.
-list_stack_environment() {
-  local stack="$1"
-  local paths path file
-  paths=$(get_stack_values "${stack}" "/services/${STACK_SERVICE}/env_file" | resolve_stack_paths)
-  while IFS= read -r path; do
-    if [[ -n "${path}" ]] && file=$(find_file_locally_or_in_backup "${path}"); then awk '{ sub(/\r$/, "") } /^[^#]+=/' "${file}"; fi
-  done <<<"${paths}"
-  awk -F '\t' -v path="/services/${STACK_SERVICE}/environment" '
-    $1 == path { print $2 }
-    index($1, path "/") == 1 { print substr($1, length(path) + 2) "=" $2 }' <<<"${stack}"
-}
-
 # == stack.sh
 
 # Exits unless there is a Docker stack file that can be deployed. The argument `reason` says why one is needed.
@@ -4794,107 +1805,9 @@ require_usable_stack_file() {
   require_deployable_stack "${STACK_SOURCE}"
 }
 
-# Sets STACK_SOURCE to the path of a Docker stack file. Looks on this machine first, then in the backup that is being
-# restored, and then in the local backups, newest first.
-locate_stack_file() {
-  local file="$1"
-  local backups backup
-  for STACK_SOURCE in "${file}" "${SCRATCH}/backup/stack.yaml"; do
-    if [[ -s "${STACK_SOURCE}" ]]; then return; fi
-  done
-  backups=$(list_backup_files)
-  while IFS= read -r backup; do
-    if [[ "${backup}" == *.tar ]] && is_tar_archive_readable tar --list -f "${backup}" --occurrence stack.yaml; then
-      if [[ ! -d "${SCRATCH}/latest" ]]; then open_backup "${backup}" "${SCRATCH}/latest"; fi
-      STACK_SOURCE="${SCRATCH}/latest/stack.yaml"
-      if ! has_archive_files; then use_archive_files "${SCRATCH}/latest"; fi
-      return
-    fi
-  done <<<"${backups}"
-}
-
-# Prints a stack file, and adds a `version` line if there is none, because Docker 20.10 requires one.
-add_stack_version() {
-  local file="$1"
-  cat -- "${file}"
-  if ! has_match -E '^(version| *\{? *"version") *:' -- "${file}"; then printf '\nversion: "3.8"\n'; fi
-}
-
-# ==== 9. Restore ======================================================================================================
-
-# == backups.sh
-
-# Exits because this host's etcd data cannot be used, and suggests the best backup to restore instead. `file_revision`
-# is the revision of etcd's database file (member/snap/db), if that file is intact.
-die_offering_backups() {
-  local problem="$1" backups="$2" file_revision="$3"
-  local revision created path age best='' database="${DATA_DIR}/etcd/member/snap/db"
-  # Suggest etcd's database file, unless a backup is newer. The file is usually the newest, because it lacks only the
-  # last few changes, which are in etcd's write-ahead log.
-  if [[ -n "${file_revision}" ]]; then
-    info "Database file: revision ${file_revision}, intact: ${database}"
-    revision="${backups%%$'\t'*}"
-    if [[ ! "${revision}" =~ ^[0-9]+$ ]] || ((file_revision >= revision)); then best="${database}"; fi
-  fi
-  while IFS=$'\t' read -r revision created path; do
-    if [[ -z "${path}" ]]; then continue; fi
-    age=$(format_time_since "${created}")
-    info "Backup: revision ${revision}, age ${age}: ${path}"
-    if [[ -z "${best}" ]]; then best="${path}"; fi
-  done <<<"${backups}"
-  if [[ -n "${BACKUP_FILE:-}" ]]; then
-    info "Backup: revision ${BACKUP_REVISION}, from the inventory: ${BACKUP_FILE}"
-  fi
-  info 'If another server has intact data, recover there instead: a backup loses every change made since it was taken'
-  exit_to_prompt_for_option "A backup is needed: ${problem}" --from "${best}"
-  printf -v best '%q' "${best:-FILE}"
-  die 78 "${problem}" "restore a backup: bash recover.sh --from ${best}"
-}
-
-# == source.sh
-
-# Verifies BACKUP_FILE and sets BACKUP_REVISION and BACKUP_VOTERS. If the backup is an archive of this host, its
-# credentials are used too, because they are certain to match its snapshot.
-load_backup() {
-  local directory="${SCRATCH}/backup"
-  local summary backup_host backup_ca own_ca
-  require_etcd_tools 'etcdutl'
-  mkdir -- "${directory}"
-  open_backup "${BACKUP_FILE}" "${directory}"
-  summary=$(jq -r '"\(.revision) \(.ca) \(.host // "")"' "${directory}/manifest.json")
-  read -r BACKUP_REVISION backup_ca backup_host <<<"${summary}"
-  BACKUP_VOTERS=$(jq -r '.voters[]?' "${directory}/manifest.json")
-
-  if is_certificate certificates/ca.crt; then
-    own_ca=$(get_ca_fingerprint certificates/ca.crt)
-    if [[ "${own_ca}" != "${backup_ca}" ]]; then die_of_backup_ca_mismatch; fi
-  fi
-  if [[ "${SOURCE}" == 'backup' && "${backup_host}" == "${HOST}" ]]; then
-    CREDENTIALS_DIR="${directory}"
-    use_archive_files "${directory}"
-  elif ! has_generated_config .; then
-    die 78 "neither this machine nor ${BACKUP_FILE} has ${HOST}'s credentials" \
-      "use a backup archive of ${HOST}${backup_host:+, or restore this backup as ${backup_host}}"
-  fi
-}
-
-# Exits with the error that the backup and this machine have different CAs. This can happen even with the right backup:
-# installing the Control Plane on a new machine initializes an empty cluster, which has a CA of its own.
-die_of_backup_ca_mismatch() {
-  local stop_command
-  stop_command=$(get_stop_command)
-  die 78 "${BACKUP_FILE} and ${DATA_DIR}/certificates belong to different clusters" \
-    "use a backup of this cluster. The exception is a new machine on which an empty cluster was initialized. In that case, stop that cluster (${stop_command}), and set it aside, as root: mkdir ${DATA_DIR@Q}/initialized && mv ${DATA_DIR@Q}/{etcd,certificates,generated.config.json,initialized}"
-}
-
-# #### Helpers #########################################################################################################
+# #### Read-only #######################################################################################################
 
 # ==== 1. Base =========================================================================================================
-# Messages, options, waits, tools and files. Nothing here knows about a cluster.
-# An error says what failed and what to do next. Every wait has a limit. Data is renamed, never deleted.
-#
-# Sets: BUNDLED_TOOLS_DIR, HEARTBEAT_PID, LAST_STATE, OPTIONS, PATH, PLAN_HEARTBEAT_FD, PLAN_TERMINAL_RELAY,
-#   PLAN_VERIFIED_TOOLS, WAIT_FACTOR
 
 # == data-directory.sh
 
@@ -4912,29 +1825,6 @@ has_any_file() {
     if [[ -e "${path}" ]]; then return 0; fi
   done
   return 1
-}
-
-# Exits unless the etcd data and credentials are writable, and contain no symlink or mount point.
-# A recovery moves the old data out of the way by renaming it, which is atomic only within one writable file system.
-require_movable_etcd_data() {
-  local path blockers
-  local -a renamed=(etcd certificates generated.config.json)
-  blockers=$(
-    for path in "${renamed[@]}"; do
-      if [[ -e "${path}" || -L "${path}" ]]; then find "${path}" -ignore_readdir_race -type l; fi
-    done
-    if [[ -L plan-recovery ]]; then echo plan-recovery; fi
-    get_mounts_blocking_rename
-  )
-  if [[ -n "${blockers}" ]]; then
-    die 78 "${DATA_DIR} has a symlink or mount point at: ${blockers}" \
-      'replace each of those paths with a real directory or file that has the same data'
-  fi
-  for path in . "${renamed[@]}"; do
-    if [[ -e "${path}" && ! -w "${path}" ]]; then
-      die 78 "${DATA_DIR}/${path} is read-only" 'make it writable; findmnt and lsattr show why it is read-only'
-    fi
-  done
 }
 
 # Prints the mount points that would prevent renaming the etcd data or the credentials. Other mount points in the data
@@ -5180,7 +2070,6 @@ measure_file_system() {
 }
 
 # == heartbeat.sh
-# Prints "Still working" whenever a script has printed nothing for a while, so that it does not appear to hang.
 
 # Starts the background process that prints "Still working", unless a parent script has already done so.
 # A subshell starts it, so that it is not a child of this script. A child, even a disowned one, could make `wait` hang:
@@ -5195,36 +2084,6 @@ start_heartbeat() {
   HEARTBEAT_PID=$(<"${SCRATCH}/heartbeat.pid")
   exec {PLAN_HEARTBEAT_FD}>"${SCRATCH}/heartbeat"
   export PLAN_HEARTBEAT_FD
-}
-
-# Kills the process that prints "Still working", and waits for it to exit.
-stop_heartbeat() {
-  if [[ -z "${HEARTBEAT_PID:-}" ]]; then return 0; fi
-  kill -KILL "${HEARTBEAT_PID}"
-  wait_for_killed_processes "${HEARTBEAT_PID}"
-}
-
-# Prints "Still working" after every 15 s of silence. Reads events from standard input: `output` resets the timer,
-# `step TITLE` names a step that is not on the screen, and `question PID` pauses the notices during a prompt. If the SSH
-# session drops during a prompt, this kills the prompting process, so that the script releases its lock.
-print_still_working_notices() {
-  local event last='output' step='' silent=0 status
-  while kill -0 "$$"; do
-    status=0
-    read -rt 15 event || status=$?
-    if ((status == 0)) && [[ "${event}" == 'step '* ]]; then
-      step=": ${event#step }"
-    elif ((status == 0)); then
-      last="${event}" silent=0
-    elif ((status <= 128)); then
-      break # the script has exited
-    elif [[ "${last}" == 'output' ]] && kill -0 "$$"; then
-      silent=$((silent + 15))
-      print_line "Still working (${silent} s)${step}"
-    elif [[ "${last}" == 'question '* ]] && has_session_dropped; then
-      kill "${last#question }" || true
-    fi
-  done
 }
 
 # Tells the process that prints "Still working" that the script has printed something, or is at a prompt.
@@ -5637,21 +2496,6 @@ report_error() {
 }
 
 # == processes.sh
-# Ends a script's background jobs when it exits. Also ends their child processes, because jobs do not forward signals.
-
-# Terminates all background jobs and their child processes. Every process is suspended first. A running process could
-# otherwise start a new child, or report an error when its child is terminated.
-stop_background_jobs() {
-  local running pid frozen
-  local -a pids
-  running=$(jobs -p)
-  frozen=$(for pid in ${running}; do freeze_process_tree "${pid}"; done)
-  read -ra pids <<<"${frozen}"
-  if ((${#pids[@]} == 0)); then return 0; fi
-  kill -TERM "${pids[@]}"
-  kill -CONT "${pids[@]}"
-  wait_for_killed_processes "${pids[@]}"
-}
 
 # Waits up to 3 s until the given processes have exited. Watches /proc/PID/cwd, which disappears as soon as a process
 # exits. /proc/PID itself can remain for seconds, until init reaps the process.
@@ -5660,18 +2504,6 @@ wait_for_killed_processes() {
   for pid in "$@"; do
     while [[ -e "/proc/${pid}/cwd" ]] && ((SECONDS < deadline)); do :; done
   done
-}
-
-# Suspends a process and its descendants, and prints their IDs. The descendants of a child script are skipped, because
-# that script stops them itself.
-freeze_process_tree() {
-  local pid="$1"
-  local child children=''
-  kill -STOP "${pid}" || return 0
-  printf '%s ' "${pid}"
-  if grep -qsx "${pid}" "${SCRATCH}"/child-script.*; then return 0; fi
-  read -r children <"/proc/${pid}/task/${pid}/children"
-  for child in ${children}; do freeze_process_tree "${child}"; done
 }
 
 # == prompts.sh
@@ -5788,8 +2620,6 @@ read_process_status() {
 } 2>/dev/null
 
 # == time.sh
-# Every wait has a time limit, which --wait-factor multiplies for a slow disk or network. Callers pass the normal number
-# of seconds, and the functions in this file multiply it by WAIT_FACTOR.
 
 # Prints the seconds since boot. Unlike the wall clock, they never jump.
 get_uptime() {
@@ -5808,9 +2638,8 @@ with_timeout() {
   tenths=$((10#${seconds/./} * ${WAIT_FACTOR:-1}))
   read -r started _ </proc/uptime
   timeout -k 3 "$((tenths / 10)).$((tenths % 10))" "${@:2}" <&0 &
-  # The exit trap does not stop a subshell's background jobs, so forward signals to the program here. Signal its whole
-  # process group, because older releases of uutils' timeout would leave the program running.
-  if ((BASHPID != $$)); then trap 'kill -- "$!" "-$!" 2>/dev/null || true; exit 130' INT TERM; fi
+  # The exit trap does not stop a subshell's background jobs, so forward signals to the program here.
+  if ((BASHPID != $$)); then trap stop_latest_job_and_exit INT TERM; fi
   wait "$!" || status=$?
   # Some versions of `timeout` report a timeout as 125 or 137. Those have other causes too, so check the elapsed time.
   if ((status == 125 || status == 137)); then
@@ -5889,47 +2718,6 @@ format_time_since() {
 }
 
 # == tools.sh
-
-# Puts the tools that ship in the bundle first in PATH, after verifying their checksums, and sets BUNDLED_TOOLS_DIR.
-use_bundled_tools() {
-  local architecture expected folder
-  if ((${#BUNDLED_TOOLS[@]} == 0)); then return; fi
-  architecture=$(uname -m)
-  architecture="${architecture/#x86_64/amd64}"
-  architecture="${architecture/#aarch64/arm64}"
-  expected=$(printf '%s\n' "${BUNDLED_TOOLS[@]}" | grep "  ${architecture}/") || expected=''
-
-  for folder in "${SELF%/*}"{,/..}; do
-    if [[ -z "${expected}" || ! -f "${folder}/SHA256SUMS" || ! -d "${folder}/tools/${architecture}" ]]; then
-      continue
-    fi
-    BUNDLED_TOOLS_DIR=$(realpath -- "${folder}/tools/${architecture}")
-    require_bundled_tool_checksums "${folder}/tools" "${architecture}" "${expected}"
-    PATH="${BUNDLED_TOOLS_DIR}:${PATH}"
-    debug "Using the bundled tools in ${BUNDLED_TOOLS_DIR}"
-    return
-  done
-  info "This copy of the bundle has no tools/${architecture}: using this host's tools"
-}
-
-# Verifies the checksums of the bundled tools. Skips the check if a parent script, such as recover.sh, has made it and
-# no tool has changed since. Hashing takes about a second, which would prolong the outage in each of phases 2 to 4.
-require_bundled_tool_checksums() {
-  local folder="$1" architecture="$2" expected="$3"
-  local files found
-  if files=$(get_file_attributes '%p %D %i %s %C@' "${BUNDLED_TOOLS_DIR}"/* 2>&1) \
-    && [[ "${PLAN_VERIFIED_TOOLS:-}" == "${expected} ${files}" ]]; then
-    return
-  fi
-  debug 'Verifying the bundled tools'
-  found=$(cd -- "${folder}" && get_output_allowing_failure '^1 .*(no such file|is a directory)' sha256sum -- "${architecture}"/*)
-  if [[ "${found}" != "${expected}" ]]; then
-    die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \
-      "copy the reviewed bundle again, or remove its tools/ to use this host's tools"
-  fi
-  require_executable_tools "${BUNDLED_TOOLS_DIR}"
-  export PLAN_VERIFIED_TOOLS="${expected} ${files}"
-}
 
 # Exits if this machine does not allow the bundled tools to be executed.
 require_executable_tools() {
@@ -6038,6 +2826,3245 @@ require_no_busybox() {
   fi
 }
 
+# ==== 2. Addresses ====================================================================================================
+
+# == former-addresses.sh
+
+# Succeeds if a certificate is valid for a host name or an IP address.
+is_certificate_valid_for() {
+  local certificate="$1" address="$2"
+  local verdict check='-checkhost'
+  if [[ "${address}" =~ ^[0-9.]+$|: ]]; then check='-checkip'; fi
+  # Before OpenSSL 3.2, the exit status does not show a mismatch.
+  verdict=$(get_openssl_output x509 -noout "${check}" "${address}" -in "${certificate}") || abort
+  [[ "${verdict}" == *'does match'* ]]
+}
+
+# Succeeds if this host's IP address has changed, and its etcd certificate does not cover the new one.
+is_certificate_for_old_address() {
+  has_own_address_changed && ! is_certificate_valid_for certificates/etcd-server.crt "${ADDRESS}"
+}
+
+# == new-addresses.sh
+# A host has "moved" if its IP address differs from the inventory's. Each script begins by putting the new addresses
+# into its address variables. The rest of the script can then ignore moves.
+#
+# A script learns of moves from --address, --moved, the API's list of hosts, and the file plan-recovery/addresses.
+# Each script saves the known moves in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
+
+# Updates the address variables of hosts whose IP address has changed. Reads the file plan-recovery/addresses, and then
+# the options --moved and --address, which override it. The file comes from the first given data directory that has it.
+load_new_addresses() {
+  local directory host former address move
+  local moves="${OPTIONS[--moved]:-}"
+  declare -gA FORMER_ADDRESS_OF=()
+  for directory in "$@"; do
+    if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
+    while read -r host former address; do
+      # Apply a saved move only if the inventory still has the old address. Otherwise the bundle is newer than the move.
+      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then set_host_address "${host}" "${address}"; fi
+    done <"${directory}/plan-recovery/addresses"
+    break
+  done
+  # shellcheck disable=SC2034  # only the scripts that save address changes read it
+  SAVED_ADDRESS_CHANGES=$(if has_any_address_changed; then list_address_changes; fi)
+  if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
+  for move in ${moves//,/ }; do
+    require_valid_new_address "${move%%=*}" "${move#*=}"
+    set_host_address "${move%%=*}" "${move#*=}"
+  done
+}
+
+require_valid_new_address() {
+  local host="$1" address="$2"
+  local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
+  if [[ -z "${known}" ]]; then
+    die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
+  elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
+    die 64 "${address} is not an IP address that other hosts can reach" "to list the addresses of ${host}, run there: ip -o address"
+  elif ! is_ip_address "${known%% *}"; then
+    die 64 "the inventory has a host name for ${host} (${known%% *}), not an IP address" \
+      "make that name resolve to ${address}, and leave ${host} out of --address and --moved"
+  elif ! is_same_ip_version "${address}" "${known%% *}"; then
+    die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
+  fi
+  # Reject an address of another machine. Two hosts with the same old address run on one machine, so they may share the
+  # new address too.
+  machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
+  for other in "${!ADDRESSES_OF[@]}"; do
+    other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
+    if [[ "${other_machine}" != "${machine}" ]] && is_listed "${address}" "${other_machine} ${ADDRESSES_OF["${other}"]}"; then
+      die 78 "${address} is, or was, the address of ${other}" "give ${host} an address of its own"
+    fi
+  done
+}
+
+# Replaces a host's address in every variable that contains it, and remembers the former address. Variables that this
+# script does not define are skipped.
+set_host_address() {
+  local host="$1" address="$2"
+  local current="${ADDRESSES_OF["${host}"]%% *}" name
+  local -a names=()
+  for name in ADDRESSES_OF API_URL_OF CLIENT_URL_OF PEER_URL_OF; do
+    if declare -p "${name}" &>/dev/null; then names+=("${name}[${host}]"); fi
+  done
+  if [[ "${host}" == "${HOST:-}" ]]; then names+=(ADDRESS API_URL CLIENT_URL PEER_URL); fi
+  if [[ "${host}" == "${RECOVERY_HOST:-}" ]]; then names+=(RECOVERY_{API,ETCD,MANAGER}); fi
+  for name in "${names[@]}"; do
+    if [[ -n "${!name:-}" ]]; then printf -v "${name}" '%s' "${!name/"${current}"/${address}}"; fi
+  done
+  FORMER_ADDRESS_OF["${host}"]="${FORMER_ADDRESS_OF["${host}"]:-${current}}"
+  if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
+}
+
+has_any_address_changed() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
+
+# Succeeds if a host's IP address differs from the inventory's.
+has_moved() {
+  local host="$1"
+  [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
+}
+
+# Succeeds if this host's certificates and configuration may have an old IP address: the host has moved, or --address is
+# given. --address counts even if it matches the inventory, because the inventory may be newer than those files.
+has_own_address_changed() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
+
+# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host whose IP address differs from the one in the inventory.
+list_address_changes() {
+  local moved_host
+  for moved_host in "${!FORMER_ADDRESS_OF[@]}"; do
+    echo "${moved_host} ${FORMER_ADDRESS_OF["${moved_host}"]} ${ADDRESSES_OF["${moved_host}"]%% *}"
+  done | sort
+}
+
+# == translation.sh
+# Behind one-to-one NAT, a host's address is not on any of its network interfaces. To a script, that looks like the
+# wrong machine, or like a changed address. So the operator lists such addresses in /etc/plan-nat-addresses.
+
+list_nat_addresses() {
+  local address
+  if [[ ! -r /etc/plan-nat-addresses ]]; then return 0; fi
+  while read -r address _ || [[ -n "${address}" ]]; do
+    if [[ "${address}" == [[:alnum:]]* ]]; then get_ip_addresses "${address}" || return; fi
+  done </etc/plan-nat-addresses
+}
+
+# Succeeds if a host name or address belongs to this machine, either on a network interface or through NAT.
+is_own_address() {
+  local address="$1"
+  local translated ip_addresses ip_address
+  if has_interface_with_address "${address}"; then return 0; fi
+  translated=$(list_nat_addresses) || abort
+  if [[ -z "${translated}" ]]; then return 1; fi
+  ip_addresses=$(get_ip_addresses "${address}") || abort
+  for ip_address in ${ip_addresses}; do
+    if is_listed "${ip_address}" "${translated}"; then return 0; fi
+  done
+  return 1
+}
+
+# Prints advice for an operator whose machine is behind NAT: add its address to /etc/plan-nat-addresses.
+print_nat_advice() {
+  local address="$1"
+  echo "If a router translates ${address} to this machine (NAT): echo ${address} | tee -a /etc/plan-nat-addresses"
+}
+
+# Exits unless this machine can connect to its own translated address (hairpin NAT). The scripts reach this host's API
+# and etcd at that address, but not every router supports such connections. If the connection is refused, tries the
+# API's port on loopback. If that port is closed too, the check passes, because the Control Plane is simply stopped.
+require_hairpin_nat() {
+  local port
+  port=$(probe_port "${API_URL}")
+  if [[ "${port}" == 'silent' ]] || { [[ "${port}" == 'refused' ]] && is_listening "127.0.0.1:${API_URL##*:}"; }; then
+    die 75 "this machine cannot reach itself at ${API_URL}, although /etc/plan-nat-addresses lists that address" \
+      "if ${HOST} has moved, correct that file. Otherwise enable hairpin NAT on the router, or run (until the next reboot): ip address add ${ADDRESS} dev lo"
+  fi
+}
+
+# ==== 3. Cluster ======================================================================================================
+
+# == api.sh
+
+# Calls the Control Plane API. Takes a timeout in seconds, followed by curl's arguments.
+api_request() {
+  local seconds="$1"
+  http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
+}
+
+# Prints the state of the API at a URL: serving, uninitialized (it belongs to no cluster yet), or silent (any other
+# answer, or none). /v1/version is not used for this, because it answers even without data or quorum.
+probe_api() {
+  local url="$1" seconds="${2:-5}"
+  local http_status
+  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || is_http_or_network_error \
+    || return
+  case "${http_status}" in
+    200) echo serving ;;
+    409) echo uninitialized ;;
+    *) echo silent ;;
+  esac
+}
+
+# Prints a host's name if its API is up.
+print_host_if_serving() {
+  local host="$1"
+  if ! is_listening "${API_URL_OF["${host}"]}" 1.3; then return 0; fi
+  probe_api "${API_URL_OF["${host}"]}" 2 | sed -n "s/^serving\$/${host}/p"
+}
+
+# == etcd-client.sh
+
+# Runs etcdctl with the default timeout.
+etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
+
+# Runs etcdctl with a timeout in seconds. On failure, saves etcdctl's arguments and the calling line numbers in a file.
+# exit_after_failed_query uses that file to name the failed request.
+etcdctl_within() {
+  local seconds="$1"
+  local limit status=0
+  seconds=$(add_time_for_name_lookup "${seconds}") || return
+  limit="$((seconds * ${WAIT_FACTOR:-1}))s"
+  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${limit}" --command-timeout "${limit}" "${@:2}" || status=$?
+  if ((status != 0)) && [[ -n "${SCRATCH:-}" ]]; then
+    printf '%s\n' "${BASH_LINENO[*]}" "${*:2}" >"${SCRATCH}/failed-etcd-request"
+  fi
+  return "${status}"
+}
+
+# Adds 10 s to a timeout if etcdctl's endpoint is a host name. The name lookup counts towards etcdctl's timeout, and
+# takes 5 s for each dead name server.
+add_time_for_name_lookup() {
+  local seconds="$1"
+  if [[ "${ETCDCTL_ENDPOINTS:-}" =~ //[0-9.-]*[A-Za-z][^/:]*:[0-9]+$ ]]; then seconds=$((seconds + 10)); fi
+  echo "${seconds}"
+}
+
+# Prints the prefix of all the Control Plane's etcd keys (its etcd_key_root), which is usually empty. To find the
+# prefix, this searches for the key that ends in /hosts/HOST.
+get_etcd_key_prefix() {
+  local suffix="/hosts/${HOST}"
+  local key
+  key=$(etcdctl_timed get --keys-only "${suffix}") || return
+  if [[ -z "${key}" ]]; then
+    key=$(etcdctl_timed get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
+  fi
+  printf '%s\n' "${key%"${suffix}"}"
+}
+
+# Caches the prefix of the Control Plane's etcd keys in KEY_ROOT, so that later reads need not look it up again.
+load_etcd_key_prefix() {
+  KEY_ROOT=$(retry_once get_etcd_key_prefix) || die_timed_out "etcd at ${RECOVERY_ETCD} does not answer" 'run this script again'
+}
+
+# Prints the Control Plane's value for an etcd key such as /databases/ID, or nothing. Decompresses large values.
+get_control_plane_etcd_value() {
+  local key="$1"
+  local root
+  root="${KEY_ROOT-$(get_etcd_key_prefix)}" || return
+  etcdctl_timed get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
+}
+
+# == etcd-server.sh
+
+# Prints the state of the temporary etcd: starting, ready, exited, or denied (it rejects the password).
+probe_temporary_etcd() {
+  local error
+  if [[ ! -d "/proc/${ETCD_PID}" ]]; then
+    echo exited
+  elif ! is_listening "${ETCDCTL_ENDPOINTS}"; then
+    echo starting
+  elif error=$(etcdctl_within "$((DEADLINE_ETCD / 3 + 1))" get plan-recovery 2>&1); then
+    echo ready
+  elif is_login_denied "${error}"; then
+    echo denied
+  else
+    debug "${error}"
+    return 1
+  fi
+}
+
+# Succeeds if an error from etcdctl means a wrong user or password. The text has to be matched, because etcdctl has no
+# separate exit status for that.
+is_login_denied() {
+  local error="$1"
+  [[ "${error}" == *'authentication failed'* ]]
+}
+
+# Exits if another process is using the ports that the temporary etcd needs.
+require_free_loopback_ports() {
+  local taken
+  taken=$(get_listening_endpoints 3 127.0.0.1:32379 127.0.0.1:32380)
+  if [[ -n "${taken}" ]]; then
+    die 75 "the temporary etcd needs ${taken}, where another process is listening" \
+      'stop that process (ss -ltnp lists it), then run this script again'
+  fi
+}
+
+# == members.sh
+
+# Calls one of etcd's HTTP endpoints. These work without quorum, because they need only a client certificate. etcdctl
+# fails without quorum, because it must log in, and a login needs quorum.
+etcd_http_request() {
+  local seconds="$1"
+  http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
+}
+
+# Asks the etcd member at a client URL whether it has a leader. Prints yes, no, or silent if there is no usable answer.
+probe_etcd_has_leader() {
+  local client_url="$1" seconds="${2:-2}"
+  local health
+  health=$(etcd_http_request "${seconds}" "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") \
+    || is_http_or_network_error || return
+  case "${health}" in
+    *'"health":"true"'*) echo yes ;;
+    *'RAFT NO LEADER'*) echo no ;;
+    *) echo silent ;;
+  esac
+}
+
+# Prints the voting members that an etcd member knows of, separated by commas. This asks the peer port, which answers
+# even without a leader.
+get_known_voters() {
+  local peer_url="$1" seconds="${2:-5}"
+  etcd_http_request "${seconds}" --http1.1 "${peer_url}/members" \
+    | jq -ner 'input | map(select(.isLearner | not) | .name // "" | sub("^$"; "(unstarted)"))
+        | select(length > 0) | join(",")' 2>/dev/null
+}
+
+# Prints an etcd member's current revision, read from its /metrics endpoint.
+get_revision_from_metrics() {
+  local client_url="$1" seconds="${2:-5}"
+  etcd_http_request "${seconds}" "${client_url}/metrics" \
+    | awk '$1 == "etcd_debugging_mvcc_current_revision" { printf "%.0f\n", $2; found = 1 } END { exit !found }'
+}
+
+# Prints an etcd member's revision, read from its peer port. This works even if the member has had no leader since it
+# started. Its client port does not answer in that state.
+get_revision_from_peer_port() {
+  local peer_url="$1" seconds="${2:-${DEADLINE_ETCD}}"
+  etcd_http_request "${seconds}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
+    | jq -ne 'input.header.revision | numbers' 2>/dev/null
+}
+
+# Prints the state of a server, from the first of its addresses that answers:
+#   serving                          it has a leader
+#   running REVISION VOTERS LEADER   its etcd answers, but shows no leader. REVISION may be `unknown`. LEADER is `no`
+#                                    if etcd reported "no leader", or `silent` if only its peer port answers
+#   uninitialized                    it has no data
+#   unreachable                      no port accepts a connection, which does not prove that it is off
+#   unknown                          a port is open, but there is no usable answer
+# The default connection timeout, 1.3 s, leaves time for TCP to retransmit one lost packet.
+probe_server() {
+  local host="$1" seconds="${2:-1.3}"
+  local addresses="${ADDRESSES_OF["${host}"]}" address api_url client_url peer_url listening
+  # If this host's IP address has changed, its certificate may not cover the new one yet, so probe it on loopback.
+  if [[ "${host}" == "${HOST}" ]] && has_own_address_changed; then addresses='127.0.0.1'; fi
+  for address in ${addresses}; do
+    api_url=$(get_url_with_address "${API_URL_OF["${host}"]}" "${address}") || return
+    client_url=$(get_url_with_address "${CLIENT_URL_OF["${host}"]}" "${address}") || return
+    peer_url=$(get_url_with_address "${PEER_URL_OF["${host}"]}" "${address}") || return
+    listening=$(get_listening_endpoints "${seconds}" "${api_url}" "${client_url}" "${peer_url}") || return
+    if [[ -n "${listening}" ]]; then
+      probe_server_at_urls "${api_url}" "${client_url}" "${peer_url}" || return
+      return
+    fi
+  done
+  echo unreachable
+}
+
+# Does the work of probe_server for one address with an open port. If etcd has not said whether it has a leader, the API
+# is asked too, because it serves only with quorum.
+probe_server_at_urls() {
+  local api_url="$1" client_url="$2" peer_url="$3"
+  local state api_state='silent'
+  state=$(probe_etcd_member "${client_url}" "${peer_url}") || return
+  if [[ "${state}" == 'unknown' || "${state}" == *' silent' ]]; then api_state=$(probe_api "${api_url}" 2) || return; fi
+  case "${api_state}:${state}" in
+    serving:* | uninitialized:unknown) echo "${api_state}" ;;
+    *) echo "${state}" ;;
+  esac
+}
+
+# Prints the state of one etcd member: `serving`, `running ...` or `unknown`, as described for probe_server. Every script
+# of a recovery, and triage.sh, judges a member with this probe. `seconds` optionally limits each request.
+probe_etcd_member() {
+  local client_url="$1" peer_url="$2" seconds="${3:-}"
+  local has_leader voters revision
+  has_leader=$(probe_etcd_has_leader "${client_url}" "${seconds}") || return
+  if [[ "${has_leader}" == 'yes' ]]; then
+    echo serving
+  elif voters=$(get_known_voters "${peer_url}" "${seconds}"); then
+    if [[ "${has_leader}" == 'silent' ]] || ! revision=$(get_revision_from_metrics "${client_url}" "${seconds}"); then
+      revision=$(retry_once get_revision_from_peer_port "${peer_url}" "${seconds}") || revision='unknown'
+    fi
+    echo "running ${revision} ${voters} ${has_leader}"
+  else
+    echo unknown
+  fi
+}
+
+# Probes servers in parallel. Stores the results by host in STATE_OF, REVISION_OF, VOTERS_OF and HAS_LEADER_OF.
+probe_etcd_servers() {
+  local servers="$1" seconds="${2:-}"
+  local answers host state revision voters has_leader
+  declare -gA STATE_OF=() REVISION_OF=() VOTERS_OF=() HAS_LEADER_OF=()
+  if [[ -z "${servers}" ]]; then return; fi
+  answers=$(query_each_in_parallel "${servers}" describe_server "${seconds}")
+  while read -r host state revision voters has_leader; do
+    STATE_OF["${host}"]="${state}"
+    REVISION_OF["${host}"]="${revision:-unknown}"
+    VOTERS_OF["${host}"]="${voters}"
+    # shellcheck disable=SC2034  # not every script reads it
+    HAS_LEADER_OF["${host}"]="${has_leader}"
+    debug "${host}: ${STATE_OF["${host}"]}, revision ${REVISION_OF["${host}"]}, voters ${VOTERS_OF["${host}"]:-unknown}"
+  done <<<"${answers}"
+}
+
+# Probes a server, and prints its name and state on one line, such as `host-2 serving`.
+describe_server() {
+  local seconds="$1" host="$2"
+  printf '%s ' "${host}"
+  probe_server "${host}" "${seconds}"
+}
+
+# Prints the other servers that were in the given state when they were last probed.
+get_other_servers_in_state() {
+  local state="$1"
+  local host
+  for host in "${OTHER_SERVERS[@]}"; do
+    if [[ "${STATE_OF["${host}"]:-}" == "${state}" ]]; then echo "${host}"; fi
+  done | paste -sd ' '
+}
+
+# ==== 4. Service ======================================================================================================
+
+# == configured-files.sh
+# Finds the API's TLS files, whose paths are in the Control Plane's settings.
+
+# Reads NAME=VALUE lines, and prints the paths of the API's TLS files.
+extract_tls_paths_from_env() { sed -nE 's/^PGEDGE_HTTP__[A-Z]+_(CERT|KEY)=//p'; }
+
+# Prints the paths of the API's TLS files from a Control Plane configuration file, or nothing if that file is missing.
+list_tls_files_in_config() {
+  local config="$1"
+  if [[ ! -e "${config}" ]]; then return 0; fi
+  jq -r '.http | .ca_cert, .server_cert, .server_key, .client_cert, .client_key | strings' "${config}"
+}
+
+# == credentials.sh
+
+# Prints an error message if any credential file in a data directory is empty or truncated. The Control Plane does not
+# fsync these files, so a power cut soon after the host has joined can damage them.
+describe_damaged_credentials() {
+  local directory="$1"
+  local damaged
+  damaged=$(list_damaged_credential_files "${directory}") || return
+  if [[ -z "${damaged}" ]]; then return 0; fi
+  echo "the credentials in ${directory} are empty or incomplete (${damaged}), so the Control Plane cannot start here. A power cut soon after a join can cause this"
+}
+
+# Exits if ca.crt is the only damaged credential file. That case has a simple fix: copy the file from any other host.
+require_intact_ca_certificate() {
+  local directory="$1"
+  local damaged
+  damaged=$(list_damaged_credential_files "${directory}")
+  if [[ "${damaged}" == 'ca.crt' ]]; then
+    die 78 "${directory}/certificates/ca.crt is empty or incomplete" \
+      'copy certificates/ca.crt from another host of the cluster or from a backup archive, then run this script again'
+  fi
+}
+
+# Prints the names of the empty or truncated credential files in a data directory, separated by commas.
+list_damaged_credential_files() {
+  local directory="$1"
+  local file damaged=''
+  if ! has_generated_config "${directory}"; then return 0; fi
+  if is_file_truncated "${directory}/generated.config.json" '\}[[:space:]]*$'; then damaged='generated.config.json'; fi
+  for file in "${directory}"/certificates/{ca.crt,etcd-{user,server}.{crt,key}}; do
+    if is_file_truncated "${file}" '-----END [A-Z0-9 ]+-----'; then damaged+="${damaged:+, }${file##*/}"; fi
+  done
+  echo "${damaged}"
+}
+
+# Succeeds if a file is readable but cut short, which means that it lacks the given ending (a regular expression).
+is_file_truncated() {
+  local file="$1" ending="$2"
+  local text
+  [[ -r "${file}" ]] || return
+  IFS= read -rd '' text <"${file}" || true # stops at a NUL byte, which a power cut can leave in a file
+  [[ ! "${text}" =~ ${ending} ]]
+}
+
+# Exports the etcd credentials from a data directory for etcdctl. The password goes into the environment, because any
+# user can read a command line.
+load_credentials() {
+  local directory="$1"
+  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
+  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
+  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
+  export ETCDCTL_USER=''
+  if [[ ! -r "${directory}/generated.config.json" ]]; then return 1; fi
+  ETCDCTL_USER=$(jq -Rsr 'fromjson? | objects | select(.etcd_username and .etcd_password)
+    | "\(.etcd_username):\(.etcd_password)"' "${directory}/generated.config.json") || abort
+  [[ -n "${ETCDCTL_USER}" ]]
+}
+
+# Exits unless the etcd certificates are signed by the cluster's CA, are currently valid, and match their keys.
+require_valid_certificates() {
+  local directory="$1"
+  local name certified_key public_key fix
+  require_signed_certificate "${directory}" ca \
+    'copy certificates/ca.crt from another host of the cluster or from a backup archive, then run this script again'
+  for name in etcd-user etcd-server; do
+    fix=$(get_certificate_repair_advice "${directory}" "${name}")
+    require_signed_certificate "${directory}" "${name}" "${fix}"
+    certified_key=$(call_openssl x509 -noout -pubkey -in "${directory}/${name}.crt")
+    public_key=$(get_openssl_output pkey -pubout -in "${directory}/${name}.key")
+    if [[ -z "${certified_key}" || -z "${public_key}" ]]; then # if memory is low, openssl may print nothing
+      die 75 "could not read the public key of ${name}.crt and ${name}.key" 'check free -m, then run this script again'
+    elif [[ "${public_key}" != "${certified_key}" ]]; then
+      die 78 "${name}.key does not match ${name}.crt" "${fix}"
+    fi
+  done
+}
+
+# Prints advice on replacing a bad certificate and its key. It never suggests restoring a whole backup. That would
+# discard this host's newer etcd data, and the scripts refuse to restore while the cluster has quorum.
+get_certificate_repair_advice() {
+  local directory="$1" name="$2"
+  local record="${DATA_DIR}/plan-recovery/backup" archive=''
+  if ! is_one_of "${directory}" certificates "${DATA_DIR}/certificates"; then
+    echo "use another backup archive of ${HOST}"
+    return
+  fi
+  if [[ -r "${record}" ]]; then archive=$(sed -n 's/^file //p' -- "${record}") || return; fi
+  if [[ -n "${archive}" ]]; then
+    echo "take the certificate and its key from the last backup, as root: tar -xf ${archive@Q} -C ${DATA_DIR@Q} --backup=numbered certificates/${name}.crt certificates/${name}.key"
+  else
+    echo "copy ${name}.crt and ${name}.key from a backup archive of ${HOST} to ${DATA_DIR}/certificates. If there is no backup, run bash recover.sh on another server, and replace ${HOST}"
+  fi
+}
+
+# Exits unless a certificate has the CA's signature, and is valid now. The CA's own certificate is signed by itself.
+require_signed_certificate() {
+  local directory="$1" name="$2" fix="$3"
+  local verdict
+  verdict=$(get_openssl_output verify -check_ss_sig -CAfile "${directory}/ca.crt" "${directory}/${name}.crt")
+  if [[ "${verdict}" == *': OK' ]]; then return 0; fi
+  require_working_openssl
+  require_clock_in_cert_validity "${directory}/${name}.crt" 'set the clock (timedatectl), then run this script again'
+  die 78 "${name}.crt is not valid: ${verdict}" "${fix}"
+}
+
+# Exits unless openssl can generate a throwaway key. A broken openssl would make every certificate look invalid.
+require_working_openssl() {
+  local error
+  if ! error=$(openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 2>&1 >/dev/null); then
+    die 69 "could not check the certificates, because openssl fails here: ${error:0:500}" \
+      'correct the configuration of openssl (openssl.cnf), then run this script again'
+  fi
+}
+
+require_address_in_certificate() {
+  local directory="$1"
+  if ! is_certificate_valid_for "${directory}/etcd-server.crt" "${ADDRESS}"; then
+    die 78 "etcd-server.crt does not cover ${ADDRESS}" \
+      "put ${HOST}'s peer address first in the inventory, or take the right certificate and key from a backup archive. If ${HOST} has moved, add --address ${ADDRESS}"
+  fi
+}
+
+# Prints the SHA-256 of a CA certificate. This hash identifies the cluster, and is part of the join token in etcd.
+get_ca_fingerprint() {
+  local certificate="$1"
+  call_openssl x509 -in "${certificate}" -outform der | sha256sum | cut -d ' ' -f 1
+}
+
+# == hosts.sh
+# Decides at run time which host this machine is, which host is the recovery host, and which host a script acts on. (A
+# script in a host's own folder has that host's values compiled in.) These functions only pick hosts from the inventory.
+# The preflight checks then verify the choice.
+
+# Identifies this machine in the inventory. Sets HOST, and that host's addresses, paths and service name.
+# shellcheck disable=SC2034  # no script reads all of these
+select_local_host() {
+  local server
+  HOST="${OPTIONS[--host]:-}"
+  if [[ -z "${HOST}" ]]; then HOST=$(find_local_host); fi
+  require_known_host "${HOST}"
+  ADDRESS="${ADDRESSES_OF["${HOST}"]%% *}" MACHINE_ID="${MACHINE_ID_OF["${HOST}"]:-}" DATA_DIR="${DATA_DIR_OF["${HOST}"]}"
+  API_URL="${API_URL_OF["${HOST}"]}" CLIENT_URL="${CLIENT_URL_OF["${HOST}"]:-}" PEER_URL="${PEER_URL_OF["${HOST}"]}"
+  SERVICE="${SERVICE_OF["${HOST}"]}"
+  STACK_SERVICE="${SERVICE#"${STACK}_"}" STACK_PATH="${STACK_FILE:-${DATA_DIR}/plan-recovery/stack.yaml}"
+  OTHER_SERVERS=()
+  for server in "${SERVERS[@]}"; do
+    if [[ "${server}" != "${HOST}" ]]; then OTHER_SERVERS+=("${server}"); fi
+  done
+}
+
+# Prints this machine's host ID. Runs in a subshell, because load_new_addresses would change the caller's variables.
+find_local_host() (
+  require_commands getent ip
+  load_new_addresses "${DATA_DIR_OF[@]}"
+  if [[ -n "${OPTIONS[--address]:-}" ]]; then require_valid_address_option; fi
+  identify_local_host
+  echo "${HOST}"
+)
+
+# Sets HOST for a backup script, which then uses this server's own etcd and API. Exits on a client host (no etcd).
+select_local_server() {
+  select_local_host
+  if ! is_one_of "${HOST}" "${SERVERS[@]}"; then
+    die 78 "${HOST} is a client host, which has no etcd" "run this script on one of: ${SERVERS[*]}"
+  fi
+  use_recovery_host "${HOST}"
+}
+
+require_known_host() {
+  local host="$1"
+  if ! is_one_of "${host}" "${HOSTS[@]}"; then die 64 "${host} is not a host of this cluster" "choose from: ${HOSTS[*]}"; fi
+}
+
+# Exits if this bundle cannot use the given host as the recovery host.
+require_possible_recovery_host() {
+  local host="$1"
+  if ! is_one_of "${host}" "${SERVERS[@]}"; then
+    die 64 "${host} is not a server" "choose from: ${RECOVERY_HOSTS[*]}"
+  elif ! is_one_of "${host}" "${RECOVERY_HOSTS[@]}"; then
+    die 64 "this bundle can recover only on ${RECOVERY_HOSTS[*]}" "recover on ${host} ${OTHER_BUNDLE_ADVICE}, or else on ${RECOVERY_HOSTS[*]}"
+  fi
+}
+
+# Sets RECOVERY_HOST and its endpoints. Also sets PLAN, the prefix in the names of the recovery directories.
+# shellcheck disable=SC2034  # no script reads all of these
+use_recovery_host() {
+  local address
+  RECOVERY_HOST="$1"
+  PLAN="${CLUSTER}-${RECOVERY_HOST}-${RUN_DIGEST}" PREPARE_SCRIPT="${RECOVERY_HOST}/1-prepare.sh"
+  RECOVERY_API="${API_URL_OF["${RECOVERY_HOST}"]}" RECOVERY_ETCD="${CLIENT_URL_OF["${RECOVERY_HOST}"]}"
+  address="${RECOVERY_API#*://}"
+  RECOVERY_MANAGER="${address%:*}:2377"
+  set_rejoin_advice "${HOST}"
+}
+
+# Sets REJOIN_ADVICE to what the operator can do if a host has lost its credentials.
+# shellcheck disable=SC2034  # only some scripts read it
+set_rejoin_advice() {
+  local host="$1"
+  REJOIN_ADVICE="run on ${RECOVERY_HOST}: bash recover.sh --replace ${host} --remove-running ${host}; then on ${host}: bash recover.sh"
+  if [[ "${host}" == "${RECOVERY_HOST}" ]]; then REJOIN_ADVICE="restore the credentials of ${host} from a backup archive"; fi
+}
+
+# == machine.sh
+
+# Exits unless --address names an address of this machine, and comes with --host.
+require_valid_address_option() {
+  local address="${OPTIONS[--address]}" translation
+  if [[ -z "${HOST}" ]]; then die 64 '--address needs --host' 'add --host HOST, to say which host this machine is'; fi
+  if ! is_own_address "${address}"; then
+    translation=$(print_nat_advice "${address}")
+    die 78 "this machine does not have the address ${address}" "use one of this machine's addresses (ip -o address). ${translation}"
+  fi
+}
+
+# Works out which of the inventory's hosts this machine is, by machine ID or else by IP address, and sets HOST. If
+# several hosts run on this machine, --host chooses one.
+identify_local_host() {
+  local matches translation
+  matches=$(get_hosts_by_machine_id)
+  if [[ -z "${matches}" ]]; then matches=$(get_hosts_by_address | sort -u | paste -sd ' '); fi
+  HOST="${OPTIONS[--host]:-${matches}}"
+  if [[ -z "${matches}" ]]; then
+    look_up_host "${ADDRESSES_OF["${HOSTS[0]}"]%% *}" >/dev/null # the cause may be that no name server answers
+    translation=$(print_nat_advice ADDRESS)
+    die 78 'this machine has an address that matches no host in this bundle' \
+      "run this on one of: ${HOSTS[*]}. If this is one of them at a new address, add --host HOST --address ADDRESS. ${translation}"
+  elif [[ "${HOST}" == *' '* ]]; then
+    die 64 "several hosts run on this machine: ${matches}" 'choose one with --host HOST'
+  elif ! is_listed "${HOST}" "${matches}"; then
+    die 78 "this machine is ${matches}, not ${HOST}" "run this on ${HOST}"
+  fi
+}
+
+get_hosts_by_machine_id() {
+  local host actual
+  local -a found=()
+  if [[ ! -r /etc/machine-id ]]; then return 0; fi
+  actual=$(</etc/machine-id)
+  for host in "${HOSTS[@]}"; do
+    if [[ "${MACHINE_ID_OF["${host}"]:-none}" == "${actual}" ]]; then found+=("${host}"); fi
+  done
+  echo "${found[*]}"
+}
+
+# Prints the hosts whose address belongs to this machine. Looks up names in parallel, in case DNS is down too.
+get_hosts_by_address() {
+  local own
+  # 127.0.1.1 counts as an address of this machine, because Debian resolves the machine's name to it.
+  own=$(
+    list_nat_addresses
+    ip -o address | awk '{ sub("/.*", "", $4); print $4 } END { print "127.0.1.1" }'
+  )
+  query_each_in_parallel "${HOSTS[*]}" print_host_if_at_addresses "${own}"
+}
+
+# Prints a host's name if the host has one of the given IP addresses.
+print_host_if_at_addresses() {
+  local addresses="$1" host="$2"
+  local ip_addresses
+  ip_addresses=$(query_each_in_parallel "${ADDRESSES_OF["${host}"]}" get_ip_addresses) || return
+  if has_match -xF "${addresses}" <<<"${ip_addresses}"; then echo "${host}"; fi
+}
+
+# == power-cut.sh
+# After a power cut, a wrong clock or a read-only disk can look like damaged data or a broken cluster. These checks
+# report the real cause first.
+
+# Exits unless the current time is within a certificate's validity period. Skips a certificate that cannot be read.
+require_clock_in_cert_validity() {
+  local certificate="$1" fix="$2"
+  local dates first last now
+  if ! is_certificate "${certificate}"; then return 0; fi
+  dates=$(call_openssl x509 -noout -dates -in "${certificate}" | cut -d = -f 2)
+  first=$(date -d "${dates%$'\n'*}" +%s)
+  last=$(date -d "${dates#*$'\n'}" +%s)
+  now=$(date +%s)
+  if ((now >= first && now <= last)); then return 0; fi
+  now=$(date -u '+%b %e %T %Y GMT')
+  die 78 "the clock says ${now}, but ${certificate} is valid from ${dates/$'\n'/ to }" "${fix}"
+}
+
+require_writable_directory() {
+  local directory="$1"
+  if [[ -d "${directory}" && ! -w "${directory}" ]]; then
+    die 78 "${directory} is read-only" \
+      "check its file system (findmnt -T ${directory@Q}, dmesg), and remount it read-write or reboot; then run this script again"
+  fi
+}
+
+# Exits unless this shell's limit on virtual memory (ulimit -v) is high enough for etcd, which maps about 10 GB.
+require_enough_virtual_memory() {
+  local limit
+  limit=$(ulimit -v)
+  if [[ "${limit}" != 'unlimited' ]] && ((limit < 16 * 1024 * 1024)); then
+    die 78 "this shell limits memory to ${limit} KiB of address space, which is too little for etcd" \
+      'run ulimit -v unlimited as root, then run this script again in that shell'
+  fi
+}
+
+# == swarm/docker.sh
+
+# Runs a Docker command, and retries it on failure, because a Swarm is unreliable for a minute after it loses managers.
+# A command is not repeated if it has taken effect despite its error. A permanent error, such as "not found", ends the
+# script. Such errors are recognized by their text, because Docker has no separate exit status for them.
+docker_retry() {
+  local error_file="${SCRATCH}/docker-error.${BASHPID}" limit="${DEADLINE_SWARM}"
+  local output error deadline now spec_before LAST_STATE reported=''
+  # Allow more time for --constraint-add, which pins a service to a manager that has just joined. The join of a manager
+  # in another region can block changes to the Swarm for minutes.
+  if is_one_of --constraint-add "$@"; then limit="${DEADLINE_JOIN}"; fi
+  spec_before=$(get_spec_before_update "$@") || return
+  deadline=$(get_deadline "${limit}") || return
+  until { output=$(docker_once "$@"); } 2>"${error_file}"; do
+    error=$(tail -n 1 -- "${error_file}") || return
+    now=$(get_uptime) || return
+    if grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
+      die 75 "docker $* failed: ${error}" 'check docker info, then run this script again'
+    elif ((now >= deadline)); then
+      die_timed_out "docker $* failed: ${error:-no answer}" \
+        'check docker info, then run this script again; if Docker hangs: systemctl restart docker'
+    fi
+    if [[ -z "${reported}" ]]; then
+      info "Retrying docker ${*:1:2} for up to $((limit * ${WAIT_FACTOR:-1})) s: ${error:-no answer}"
+    fi
+    reported='yes'
+    # "Out of sequence" only means that the Swarm has changed the same object at that moment, which soon passes.
+    if [[ "${error}" == *'update out of sequence'* ]]; then sleep 0.2; else sleep 3; fi
+    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" 'run systemctl restart docker here' \
+      'done|repeatable' probe_docker_command_effect "${spec_before}" "$@"
+    if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
+  done
+  if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
+}
+
+# Runs a Docker command without retries, for probes. The timeout allows for Docker's 20 s wait for a Swarm leader.
+docker_once() { with_timeout 30 'docker' "$@"; }
+
+# Caches the output of "docker info" in DOCKER_INFO, because that command can take 20 s while the Swarm has no leader.
+load_docker_info() { DOCKER_INFO=$(docker_retry info --format '{{json .}}'); }
+
+# Prints a value from the cached output of "docker info". The argument is a jq filter.
+get_docker_info() {
+  local filter="$1"
+  jq -r "${filter} // empty" <<<"${DOCKER_INFO}"
+}
+
+# Prints the IDs of the running containers of this host's Control Plane.
+get_control_plane_containers() { docker_retry ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
+
+# Prints the newest container of this host's service as JSON, or nothing if there is none.
+get_latest_container() {
+  local id container
+  for _ in 1 2 3 4 5; do # Swarm may replace the container between "ps" and "inspect"
+    id=$(docker_retry ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}")
+    if [[ -z "${id}" ]]; then return; fi
+    if container=$(docker_once inspect "${id}" 2>&1); then
+      jq -c '.[0]' <<<"${container}"
+      return
+    fi
+  done
+  die 75 "could not inspect container ${id}: ${container}" 'run this script again in a minute'
+}
+
+# Succeeds if a Swarm service, network, secret or config exists. Always fails on a worker, or without a Swarm leader.
+has_swarm_object() {
+  local kind="$1" name="$2"
+  is_successful "^1 .*(no such (${kind}|object)| not found|not a swarm manager|does not have a leader)" \
+    retry_once docker_once "${kind}" inspect "${name}"
+}
+
+get_service_names() { docker_retry service ls --format '{{.Name}}'; }
+
+# Prints a value of a service's spec, given as a jq filter, or nothing.
+get_service_spec() {
+  local service="$1" filter="$2"
+  docker_retry service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
+}
+
+# Prints a Swarm service's replica count. Gives up after 3 s, rather than wait for the Swarm to find a leader.
+probe_replicas() {
+  local service="$1"
+  with_timeout 3 'docker' service inspect "${service}" | jq -ne 'input[0].Spec.Mode.Replicated.Replicas | numbers'
+} 2>/dev/null
+
+# Prints all Swarm nodes as a JSON array.
+get_swarm_nodes() {
+  local listing
+  local -a ids
+  listing=$(docker_retry node ls --quiet)
+  mapfile -t ids <<<"${listing}"
+  docker_retry node inspect "${ids[@]}"
+}
+
+# Prints `elected` if the Swarm has a leader, and otherwise `none`. Without a leader, "docker node ls" fails or hangs.
+probe_swarm_leader() {
+  local error status=0
+  local leaderless='does not have a leader|no elected cluster leader|deadline ?exceeded|code = (unavailable|canceled)'
+  local no_manager='not a swarm manager|swarm is encrypted|certificates have expired'
+  error=$(docker_once node ls --quiet 2>&1 >/dev/null) || status=$?
+  if ! has_valid_answer "^124 |^1 .*(${leaderless}|${no_manager})" "${status}" "${error}"; then
+    printf '%s\n' "${error}" >&2
+    return "${status}"
+  fi
+  if ((status == 0)); then echo elected; else echo none; fi
+}
+
+# == swarm/installation.sh
+# How the Control Plane is installed on this host: its version and the files that it reads.
+
+# Translates paths inside a container, read from standard input, to paths on this host, using the container's mounts.
+map_container_paths() {
+  local mounts="$1"
+  jq -Rr --argjson mounts "${mounts}" '. as $path
+    | $mounts | map(select(.Destination as $target | "\($path)/" | startswith("\($target)/")))
+    | max_by(.Destination | length) | values | .Source + $path[(.Destination | length):]'
+}
+
+# Prints the newest container of this host's Control Plane as JSON, or nothing if there is none. Unlike
+# get_latest_container, this does not retry if Docker fails.
+inspect_own_container() {
+  local id
+  id=$(docker_once ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}") || return
+  if [[ -n "${id}" ]]; then docker_once inspect "${id}" | jq -c '.[0]'; fi
+}
+
+# Prints where the API's TLS files are on this host.
+list_tls_files() {
+  local container mounts config
+  container=$(inspect_own_container) || return
+  if [[ -z "${container}" ]]; then return 0; fi
+  mounts=$(jq -c '.Mounts // []' <<<"${container}") || return
+  config=$(get_config_path "${container}") || return
+  {
+    jq -r '.Config.Env[]?' <<<"${container}" | extract_tls_paths_from_env || return
+    if [[ -n "${config}" ]]; then list_tls_files_in_config "${config}"; fi
+  } | map_container_paths "${mounts}"
+}
+
+# Prints the version that this host's service runs, or nothing if it has no container.
+get_installed_version() {
+  local image
+  image=$(get_latest_container | jq -r '.Config.Image // empty')
+  if [[ "${image%@*}" == *:* ]]; then get_image_tag "${image}"; fi
+}
+
+# Prints the tag of an image reference.
+get_image_tag() {
+  local name="${1%@*}"
+  if [[ "${name##*/}" == *:* ]]; then echo "${name##*:}"; else echo latest; fi
+}
+
+# == swarm/new-address.sh
+
+# Succeeds if this host has a new IP address, but its Swarm node still advertises the old one. A Swarm node keeps its
+# first address, even after --force-new-cluster. An advertised address is not stale while the machine still has it, as
+# when the Swarm runs on a separate network.
+has_stale_swarm_address() {
+  local address docker_root
+  has_own_address_changed || return 1
+  address=$(get_docker_info .Swarm.NodeAddr) || abort
+  if [[ -z "${address}" ]]; then
+    docker_root=$(get_docker_info .DockerRootDir) || abort
+    if [[ ! -s "${docker_root}/swarm/docker-state.json" ]]; then return 1; fi
+    address=$(jq -r 'first(.AdvertiseAddr, .LocalAddr | select(. != ""))' "${docker_root}/swarm/docker-state.json") \
+      || abort
+    if [[ "${address}" =~ ^\[(.*)\]|^([0-9.]+): ]]; then address="${BASH_REMATCH[1]}${BASH_REMATCH[2]}"; fi
+  fi
+  is_ip_address "${address}" && ! is_own_address "${address}"
+} 2>/dev/null
+
+# == swarm/placement.sh
+
+# Prints the state of the Swarm node that a service runs on, such as ready or down.
+probe_service_node_state() {
+  local service="$1"
+  local node task
+  node=$(docker_once service inspect "${service}" | jq -r '[.[0].Spec.TaskTemplate.Placement.Constraints[]?
+    | capture("^ *node.(id|hostname) *== *(?<node>[^ ]+)").node] | last // empty') || return
+  if [[ -z "${node}" ]]; then # the service is placed by a node label, so use its latest task's node
+    task=$(docker_once service ps -q "${service}" | sed -n 1p) || return
+    node=$(docker_once inspect "${task}" | jq -r '.[0].NodeID // empty') || return
+  fi
+  probe_swarm_node_state "${node}"
+} 2>/dev/null
+
+# Prints the state of a Swarm node, such as ready or down.
+probe_swarm_node_state() {
+  local node="$1"
+  docker_once node inspect --format '{{.Status.State}}' "${node:-none}" | grep .
+} 2>/dev/null
+
+# == swarm/power-cut.sh
+
+# Exits unless Docker's data directory is writable, and the Swarm certificate is valid according to the clock.
+# With the argument `force-new-cluster`, accepts an expired certificate if forcing a new Swarm cluster can renew it.
+# The directory's path comes from daemon.json: "docker info" needs a running Docker, and takes 20 s without a leader.
+require_usable_machine() {
+  local purpose="${1:-}"
+  local docker_root='' certificate
+  if [[ -f /etc/docker/daemon.json ]]; then
+    docker_root=$(jq -Rsr 'fromjson? | objects | ."data-root" | strings' /etc/docker/daemon.json)
+  fi
+  require_writable_directory "${docker_root:=/var/lib/docker}"
+  certificate="${docker_root}/swarm/certificates/swarm-node.crt"
+  if [[ "${purpose}" == 'force-new-cluster' ]] && can_renew_expired_swarm_cert "${certificate}"; then
+    warn "this node's Swarm certificate has expired; if the clock (date) is wrong, stop and set it first. Do not restart Docker or this machine: forcing a new Swarm cluster renews the certificate, but only while this manager is still running"
+    return
+  fi
+  require_clock_in_cert_validity "${certificate}" \
+    'if the time is wrong, set the clock (timedatectl), run systemctl restart docker, then run this script again. If the clock is right, do not restart Docker: see errors.md'
+}
+
+# Succeeds if the Swarm certificate has expired, but "docker swarm init --force-new-cluster" can still renew it. That
+# works only while this manager is still running, because Docker cannot restart a manager with an expired certificate. A
+# Swarm without a leader does not renew certificates by itself.
+can_renew_expired_swarm_cert() {
+  local certificate="$1"
+  local end now DOCKER_INFO
+  if ! is_certificate "${certificate}"; then return 1; fi
+  end=$(call_openssl x509 -noout -enddate -in "${certificate}") || abort
+  end=$(date -d "${end#*=}" +%s) || abort
+  now=$(date +%s) || abort
+  if ((now <= end)); then return 1; fi
+  load_docker_info || abort
+  is_true .Swarm.ControlAvailable <<<"${DOCKER_INFO}"
+}
+
+# Exits if a service's node.hostname constraint does not match this machine, because Swarm would not start the service
+# here. That happens when a machine is renamed. The argument is the output of "docker service inspect".
+require_placement_matches_host() {
+  local service="$1"
+  local constraints
+  if [[ "${service}" != *node.hostname* ]]; then return 0; fi
+  constraints=$(jq -r '.[0].Spec.TaskTemplate.Placement.Constraints[]?' <<<"${service}")
+  require_hostname_constraints_met "${constraints}"
+}
+
+# Exits if a node.hostname placement constraint does not match this machine's host name. Like Swarm, this ignores case.
+require_hostname_constraints_met() {
+  local constraints="$1"
+  local constraint wanted current node DOCKER_INFO="${DOCKER_INFO:-}"
+  if [[ -z "${DOCKER_INFO}" ]]; then load_docker_info; fi
+  current=$(get_docker_info .Name)
+  node=$(get_docker_info .Swarm.NodeID)
+  while IFS= read -r constraint; do
+    if [[ ! "${constraint// /}" =~ ^node\.hostname==(.+) ]]; then continue; fi
+    wanted="${BASH_REMATCH[1]}"
+    if [[ "${wanted,,}" == "${current,,}" ]]; then continue; fi
+    die 78 "${SERVICE} is constrained to the host name ${wanted}, but this machine is called ${current}, so it would not start" \
+      "run hostnamectl set-hostname ${wanted}; systemctl restart docker. Or, if the Swarm has a leader, keep the name and run: docker service update --detach --constraint-rm ${constraint@Q} --constraint-add node.id==${node} ${SERVICE}; then run this script again"
+  done <<<"${constraints}"
+}
+
+# == swarm/registry.sh
+
+# Succeeds if a registry serves an image. The request goes through the Docker daemon, which has the proxy and registry
+# settings that a pull would use.
+is_image_in_registry() {
+  local image="$1" seconds="${2:-30}"
+  http_request "${seconds}" -f -o /dev/null --unix-socket "${DOCKER_SOCKET}" \
+    "http://docker/distribution/${image}/json" && return 0
+  is_http_or_network_error || abort
+  return 1
+}
+
+# Succeeds if an image reference has a tag. A colon before the last slash belongs to the registry's port.
+has_image_tag() {
+  local name="${1%@*}"
+  [[ "${name##*/}" == *:* ]]
+}
+
+# == swarm/repetition.sh
+# Decides whether to retry a Docker command after a timeout, when the command may have taken effect anyway. Most
+# commands are safe to repeat. The exceptions are:
+# - service update --force, which would restart the service again
+# - service update --constraint-add, which would add a duplicate
+# - service update --mount-add, after which a lost server's service would never start when the server returns
+# - swarm leave, node update --label-rm, service create and service rm, which fail the second time
+
+# Prints a service's current spec if the arguments are a "docker service update" that must not run twice. Otherwise
+# prints nothing. If the update times out, the caller compares the specs to learn whether it has taken effect.
+get_spec_before_update() {
+  local unrepeatable='^service update (.* )?--(force|constraint-add|mount-add) '
+  if [[ "$*" =~ ${unrepeatable} ]]; then
+    docker_retry service inspect "${*: -1}" | jq -c '.[0].Spec'
+  fi
+}
+
+# Checks a Docker command that has reported a failure. Prints `done` if it has taken effect anyway, or `repeatable` if
+# it may be run again.
+probe_docker_command_effect() {
+  local spec_before="$1" command="${*:2}" target="${*: -1}"
+  local is_done='false' name
+  if [[ -n "${spec_before}" ]]; then
+    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old') || return
+  elif [[ "${command}" == 'swarm leave '* ]]; then
+    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"') || return
+  elif [[ "${command}" =~ ^node\ update\ --label-rm\ ([^ ]+) ]]; then
+    name="${BASH_REMATCH[1]}"
+    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null') || return
+  elif [[ "${command}" =~ ^service\ create\ .*--name\ ([^ ]+) ]]; then
+    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false) || return
+  elif [[ "${command}" == 'service rm '* ]]; then
+    is_done=$(probe_service_existence "${target}" false true) || return
+  fi
+  case "${is_done}" in
+    true) echo 'done' ;;
+    false) echo repeatable ;;
+    *) return 1 ;;
+  esac
+} 2>/dev/null
+
+# Checks whether a Swarm service exists, and prints the word `if_present` or `if_absent`. Fails if Docker cannot tell.
+probe_service_existence() {
+  local service="$1" if_present="$2" if_absent="$3"
+  local error
+  if error=$(docker_once service inspect "${service}" 2>&1 >/dev/null); then
+    echo "${if_present}"
+  elif [[ "${error,,}" == *'no such service'* ]]; then
+    echo "${if_absent}"
+  else
+    return 1
+  fi
+}
+
+# == swarm/service.sh
+
+# Exits if Docker, which runs the Control Plane, is not installed.
+require_orchestrator_installed() { require_commands 'docker'; }
+
+# Prints running or stopped for this host's Control Plane.
+get_service_state() {
+  local containers
+  containers=$(get_control_plane_containers) || return
+  if [[ -n "${containers}" ]]; then echo running; else echo stopped; fi
+}
+
+# Prints the command that stops this host's Control Plane. It normally scales the service to 0, which needs a Swarm
+# leader. Without a leader it kills the container instead, because a leaderless Swarm restarts nothing.
+get_stop_command() {
+  local leader containers
+  leader=$(probe_swarm_leader)
+  containers=$(get_control_plane_containers)
+  if [[ "${leader}" == 'elected' || -z "${containers}" ]]; then
+    echo "docker service scale --detach ${SERVICE}=0"
+  else
+    echo "docker kill ${containers//$'\n'/ }"
+  fi
+}
+
+get_start_command() { echo "docker service scale --detach ${SERVICE}=1"; }
+
+# Prints "docker service inspect" for this host's Control Plane, without waiting for the Swarm to find a leader.
+probe_own_service() { with_timeout 3 'docker' service inspect "${SERVICE}"; } 2>/dev/null
+
+# Exits if the Control Plane's ports differ from the inventory's. Its environment overrides its configuration file.
+require_ports_match_inventory() {
+  local subject="$1" environment="$2" config="$3"
+  local key variable port
+  local -A planned=([http.port]="${API_URL##*:}")
+  local -A purpose_of=([http.port]='its API' [etcd_server.client_port]='etcd' [etcd_server.peer_port]='its etcd peers')
+  if is_one_of "${HOST}" "${SERVERS[@]}"; then
+    planned+=([etcd_server.client_port]="${CLIENT_URL##*:}" [etcd_server.peer_port]="${PEER_URL##*:}")
+  fi
+  for key in "${!planned[@]}"; do
+    variable="PGEDGE_${key/./__}"
+    port=$(sed -n "s/^${variable^^}=//p" <<<"${environment}" | tail -n 1)
+    if [[ -z "${port}" && -f "${config}" ]]; then port=$(jq -Rsr "try fromjson.${key} | values" "${config}"); fi
+    if [[ -n "${port}" && "${port}" != "${planned["${key}"]}" ]]; then
+      die 78 "${subject} serves ${purpose_of["${key}"]} on port ${port}, not ${planned["${key}"]}" \
+        'correct the inventory, and compile again'
+    fi
+  done
+}
+
+# Prints the path on this host of a Control Plane container's configuration file, or nothing if there is none.
+get_config_path() {
+  local container="$1"
+  local path mounts
+  if [[ "${container}" != *'"-c'* && "${container}" != *'"--config-path'* ]]; then return 0; fi # avoids running jq
+  path=$(jq -r '.Args // [] | join("\n") | capture("(^|\n)(-c|--config-path)[=\n](?<path>[^\n]+)").path' <<<"${container}") || return
+  if [[ -z "${path}" ]]; then return 0; fi
+  mounts=$(jq -c '.Mounts // []' <<<"${container}") || return
+  map_container_paths "${mounts}" <<<"${path}"
+}
+
+# Succeeds if one of the given mount sources is the data directory, or a parent of it.
+has_mount_covering_data_dir() {
+  local sources="$1"
+  local data_dir source resolved
+  data_dir=$(realpath -m -- "${DATA_DIR}") || abort
+  while IFS= read -r source; do
+    resolved=$(realpath -m -- "${source:-/nonexistent}") || abort
+    if [[ "${data_dir}/" == "${resolved%/}/"* ]]; then return 0; fi
+  done <<<"${sources}"
+  return 1
+}
+
+# Prints `stopped` if another host's Control Plane is known to be stopped: its Swarm node is ready, and its service is
+# scaled to 0. Otherwise prints what was found, or `silent` if the service cannot be read.
+probe_remote_control_plane() {
+  local host="$1"
+  local replicas node_state
+  if ! replicas=$(probe_replicas "${SERVICE_OF["${host}"]}"); then
+    echo silent
+  elif [[ "${replicas}" != 0 ]]; then
+    echo "its replica count is ${replicas}"
+  elif node_state=$(probe_service_node_state "${SERVICE_OF["${host}"]}") && [[ "${node_state}" == 'ready' ]]; then
+    echo stopped
+  else
+    echo "its node is ${node_state:-silent}"
+  fi
+}
+
+# == swarm/describe-planned-container.jq
+
+# Converts the output of "docker service inspect" to the fields that "docker inspect" would print for its container.
+# A service refers to a volume only by name, so this assumes that the volume is under /var/lib/docker/volumes.
+jq_describe_planned_container() {
+  jq '
+    .[0].Spec.TaskTemplate.ContainerSpec
+    | {
+        Args: (.Command[1:] + .Args),
+        Config: {Env: (.Env // [])},
+        Mounts: [.Mounts[]? | select(.Source) | {
+          Source: (if .Type == "volume" then "/var/lib/docker/volumes/\(.Source)/_data" else .Source end),
+          Destination: .Target
+        }]
+      }' "$@"
+}
+
+# ==== 5. State ========================================================================================================
+
+# == decisions.sh
+# Remembers which hosts the operator has declared permanently lost.
+#
+# Problem: no script can tell whether a machine that does not answer will come back. Only the operator knows, and should
+# have to say so only once.
+# Rule: the map LOST_HOST_ACTION_OF has `replace` or `retire` for each permanently lost host.
+# - Every other host is expected to return.
+# - A command-line option, or an answer at a prompt, changes the decision only for the hosts that it names.
+# - A decision is deleted when its host is back or has been removed, or when the recovery ends.
+# - Promotions do not wait for a permanently lost host, even with --yes. But a saved decision never confirms a removal.
+# The map is saved in the etcd key plan-recovery/incident, or in RUN_DIR/fates while this host is still restoring etcd.
+
+# Loads the operator's decisions to replace or retire lost hosts into LOST_HOST_ACTION_OF. The argument is the value of
+# the etcd key plan-recovery/incident. A caller that cannot read the key must stop, because an empty argument would be
+# taken as "no decisions".
+load_lost_host_decisions() {
+  local record="$1"
+  local entry entries=''
+  declare -gA LOST_HOST_ACTION_OF=()
+  if is_restoring_etcd; then
+    if has_recovery_file fates; then entries=$(<"${RUN_DIR}/fates"); fi
+  elif [[ "${record}" == open* ]]; then
+    entries="${record#open}"
+  fi
+  for entry in ${entries}; do LOST_HOST_ACTION_OF["${entry%=*}"]="${entry#*=}"; done
+}
+
+# Prints HOST=replace or HOST=retire for each host that the operator has declared permanently lost, in inventory order.
+format_lost_host_decisions() {
+  local host entries=''
+  for host in "${HOSTS[@]}"; do
+    if [[ -n "${LOST_HOST_ACTION_OF["${host}"]:-}" ]]; then entries+="${entries:+ }${host}=${LOST_HOST_ACTION_OF["${host}"]}"; fi
+  done
+  echo "${entries}"
+}
+
+# Adds the permanently lost hosts from the command line to LOST_HOST_ACTION_OF. --retire lists hosts to retire. --also
+# lists further hosts to replace, but does not override an earlier decision to retire a host.
+add_lost_hosts_from_options() {
+  local host lost="${OPTIONS[--also]:-}" retired="${OPTIONS[--retire]:-}"
+  for host in ${lost//,/ }; do LOST_HOST_ACTION_OF["${host}"]="${LOST_HOST_ACTION_OF["${host}"]:-replace}"; done
+  for host in ${retired//,/ }; do LOST_HOST_ACTION_OF["${host}"]='retire'; done
+  unset 'LOST_HOST_ACTION_OF[${HOST}]'
+}
+
+# Succeeds if this is the recovery host and it is still restoring etcd: phase 1 has begun, and phase 4 has not finished.
+is_restoring_etcd() {
+  [[ "${HOST}" == "${RECOVERY_HOST}" ]] && is_recovery_in_state begun restored started && ! has_finished_phase_4
+}
+
+# == phases.sh
+
+# Sets APPLIED_PLAN, APPLIED_UPTIME and ORIGINAL_DIGEST from what phase 1 saved. They are empty if it has not finished.
+# shellcheck disable=SC2034  # no script reads all of these
+load_phase_1_checkpoint() {
+  local -A RECORDED
+  load_step_record
+  read -r _ APPLIED_PLAN APPLIED_UPTIME ORIGINAL_DIGEST <<<"${RECORDED[prepare]:-}"
+}
+
+# == progress.sh
+# Works out how far a recovery has come on this host, from its record of finished steps.
+# Two facts count even if the record lacks them: the original data has been set aside, and the start guard is open. A
+# power cut can come between a change and its line in the record, and the record may have been deleted by accident.
+
+# Prints the state of the recovery in a directory. That is its stage (see get_recovery_stage), or one of these:
+#   quorum-intact   the recovery only replaces hosts of a cluster that has kept its quorum, so nothing was restored
+#   superseded      a later recovery has begun
+#   rolling-back    a rollback has begun
+#   rolled-back     the rollback has finished
+get_recovery_state() {
+  local RUN_DIR="$1"
+  local -A RECORDED
+  load_step_record || return
+  if [[ -n "${RECORDED['quorum-intact']:-}" ]]; then
+    echo quorum-intact
+  elif [[ -n "${RECORDED[superseded]:-}" ]]; then
+    echo superseded
+  elif [[ -n "${RECORDED[undo]:-}" || "${RUN_DIR##*/}" == *.undone* ]]; then
+    echo rolled-back
+  elif [[ -e "${RUN_DIR}/undone" ]]; then
+    echo rolling-back
+  else
+    get_recovery_stage "${RUN_DIR}"
+  fi
+}
+
+# Prints the furthest stage that the recovery in a directory has reached, even if it was rolled back or superseded.
+#   on the recovery host   none, begun, restored, started (the restored cluster may have accepted writes), finished
+#   on any other host      none, begun, cleared (the host has set its old etcd data aside), rejoined
+get_recovery_stage() {
+  local RUN_DIR="$1"
+  local -A RECORDED
+  load_step_record || return
+  if [[ -n "${RECORDED[verify]:-}" ]]; then
+    echo finished
+  elif [[ -n "${RECORDED[started]:-}${RECORDED[start]:-}" ]] || has_allowed_restored_etcd_start "${RUN_DIR}"; then
+    echo started
+  elif [[ -n "${RECORDED[reattach]:-}${RECORDED[join]:-}" ]] \
+    || [[ -n "${RECORDED['client-clear']:-}${RECORDED['client-restart']:-}" ]]; then
+    echo rejoined
+  elif [[ -n "${RECORDED[cleared]:-}" ]]; then
+    echo cleared
+  elif [[ -n "${RECORDED[restore]:-}${RECORDED[rewrite]:-}" || -e "${RUN_DIR}/before/etcd" ]]; then
+    echo restored
+  elif [[ -n "${RECORDED[prepare]:-}" ]] || has_any_file "${RUN_DIR}"/{id,before}; then
+    echo begun
+  else
+    echo none
+  fi
+}
+
+# Succeeds if this is the recovery host, and phase 4 has allowed its Control Plane to start. Two things must exist:
+#   joined/RECOVERY_ID   the directory that the start guard requires. Phase 4 creates it, but so does a rejoining host
+#   source               a file that only the recovery host has
+has_allowed_restored_etcd_start() {
+  local directory="$1"
+  [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
+}
+
+# Prints the directory of the latest recovery under plan-recovery/, whichever bundle began it, or nothing. Recoveries
+# are compared by modification time, because their numbers restart at 1 on a rebuilt recovery host.
+get_current_recovery_dir() {
+  local parent="$1"
+  local RUN_DIR current=''
+  local -A RECORDED
+  for RUN_DIR in "${parent}"/*-[0-9]*; do # avoids snapshots/, which may be a network mount that hangs
+    if [[ ! -e "${RUN_DIR}/id" ]]; then continue; fi
+    load_step_record || return
+    if [[ -n "${RECORDED[superseded]:-}" ]]; then continue; fi
+    if [[ -z "${current}" || "${RUN_DIR}/id" -nt "${current}/id" ]]; then current="${RUN_DIR}"; fi
+  done
+  printf '%s\n' "${current}"
+}
+
+# Succeeds if the recovery in RUN_DIR is in one of these states.
+is_recovery_in_state() {
+  local state
+  state=$(get_recovery_state "${RUN_DIR}") || abort
+  is_one_of "${state}" "$@"
+}
+
+# Succeeds if the recovery in RUN_DIR cannot be continued: it was rolled back or superseded, or restored nothing.
+is_recovery_abandoned() { is_recovery_in_state rolling-back rolled-back superseded quorum-intact; }
+
+# Succeeds if the furthest stage that the current recovery has reached, such as `restored`, is one of the arguments.
+has_recovery_stage() {
+  local stage
+  stage=$(get_recovery_stage "${RUN_DIR}") || abort
+  is_one_of "${stage}" "$@"
+}
+
+has_started_restored_cluster() { has_recovery_stage started finished; }
+
+# == restore-plan.sh
+
+# Exits unless the restore plan is intact, and was made for this host with this bundle. Reads that plan into RESTORE.
+load_restore_plan() {
+  local file="$1" fix="$2"
+  local fields checksum name value
+  declare -gA RESTORE=()
+  if [[ ! -f "${file}" ]]; then die 78 "the restore plan ${file} does not exist" "${fix}"; fi
+  fields=$(get_output_allowing_failure '^[25] .*(jq: error|parse error)' jq_read_restore_plan -nrcS "${file}")
+  checksum=$(sha256sum <<<"${fields%%$'\n'*}")
+  while read -r name value; do RESTORE["${name:-none}"]="${value}"; done <<<"${fields#*$'\n'}"
+  if [[ "${RESTORE[format]:-} ${RESTORE[checksum]:-}" != "restore-plan/1 ${checksum%% *}" ]]; then
+    die 78 "${file} is damaged, has been edited, or is not a restore plan" "${fix}"
+  elif [[ "${RESTORE[recoveryHost]}" != "${HOST}" ]]; then
+    die 78 "${file} is a restore plan for ${RESTORE[recoveryHost]}, not ${HOST}" "${fix}"
+  elif [[ "${RESTORE[bundle]}" != "${PLAN}" ]]; then
+    die 78 "${file} was made with another bundle" "use that bundle, or ${fix}"
+  fi
+}
+
+# Succeeds if the restore plan includes the given step.
+is_planned() {
+  local step="$1"
+  is_listed "${step}" "${RESTORE[steps]}"
+}
+
+# Prints a field of the restore plan that phase 1 has stored for this recovery, or nothing if it cannot be read.
+get_restore_plan_field() {
+  local filter="$1"
+  if [[ ! -e "${RUN_DIR}/restore-plan.json" ]]; then return 0; fi
+  jq -Rsrc "fromjson? | objects | ${filter} | values" "${RUN_DIR}/restore-plan.json"
+}
+
+# Prints the addresses that differ from the inventory's, as HOST=ADDRESS,... (the format of --moved).
+format_new_addresses() {
+  local host moves=''
+  for host in "${HOSTS[@]}"; do
+    if has_moved "${host}"; then moves+="${moves:+,}${host}=${ADDRESSES_OF["${host}"]%% *}"; fi
+  done
+  echo "${moves}"
+}
+
+# == run-directory.sh
+
+# Succeeds if the named file exists in RUN_DIR. To learn how far a recovery has come, use get_recovery_state instead.
+has_recovery_file() {
+  local name="$1"
+  [[ -e "${RUN_DIR}/${name}" ]]
+}
+
+# Tells the operator that this script has nothing left to do, and exits with status 0.
+exit_already_done() {
+  if [[ -n "${PLAN_SCRATCH:-}" ]]; then exit 0; fi # the calling phase prints the message
+  if is_run_by_recover_sh; then info 'Already done'; else info "Already done. Next: ${NEXT}"; fi
+  exit 0
+}
+
+# Succeeds if this bundle may continue the recovery with the given ID. The recovery must have begun on RECOVERY_HOST,
+# with this bundle or with one that differs only in its timeouts. Such bundles have different IDs (PLAN), so they are
+# recognized by PLAN_FAMILY: a digest that ignores timeouts, and is part of every new recovery ID.
+is_recovery_of_this_bundle() {
+  local recovery_id="$1"
+  [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ ]] \
+    || [[ "${recovery_id}" =~ ^"${CLUSTER}-${RECOVERY_HOST}"-[0-9a-f]+-[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
+}
+
+# Lets a bundle that was recompiled with other timeouts continue the current recovery. Sets PLAN, this bundle's ID, to
+# the ID of the bundle that began the recovery, because the recovery's directory is named after that ID.
+use_bundle_id_of_current_recovery() {
+  local directory
+  directory=$(get_current_recovery_dir plan-recovery)
+  if [[ "${directory}" =~ -[0-9]+$ ]] && is_recovery_of_this_bundle "$(<"${directory}/id")"; then
+    directory="${directory##*/}"
+    PLAN="${directory%-*}"
+  fi
+}
+
+# Sets RUN_DIR to this bundle's highest-numbered recovery directory, plan-recovery/PLAN-N. If none exists, N is 1.
+select_latest_recovery_dir() {
+  local directory latest=1
+  use_bundle_id_of_current_recovery
+  for directory in "plan-recovery/${PLAN}"-*; do
+    if [[ "${directory#"plan-recovery/${PLAN}-"}" =~ ^[1-9][0-9]*$ ]] && ((BASH_REMATCH[0] > latest)); then
+      latest="${BASH_REMATCH[0]}"
+    fi
+  done
+  RUN_DIR="plan-recovery/${PLAN}-${latest}"
+}
+
+# Sets RUN_DIR to the directory of this host's most recent recovery. If another bundle began that recovery, or if there
+# is none, uses the highest-numbered recovery directory of this bundle instead.
+select_current_recovery_dir() {
+  use_bundle_id_of_current_recovery
+  RUN_DIR=$(get_current_recovery_dir plan-recovery)
+  if [[ "${RUN_DIR}" != "plan-recovery/${PLAN}"-* ]]; then select_latest_recovery_dir; fi
+}
+
+# Sets RUN_DIR to the directory for a new recovery, by adding 1 to the number at the end of its name.
+select_next_recovery_dir() { RUN_DIR="plan-recovery/${PLAN}-$((${RUN_DIR##*-} + 1))"; }
+
+# Exits unless any rollback on this host has finished, and any cluster that an unfinished recovery has restored is down.
+# Sets RUN_DIR for phase 1: to the latest recovery, or to a new one if the latest has already reached phase 4.
+select_recovery_dir_for_phase_1() {
+  local state
+  select_latest_recovery_dir
+  require_no_partial_rollback
+  if is_phase_4_interrupted && [[ -z "${OPTIONS[--from]:-}${OPTIONS[--incident]:-}" ]]; then exit_already_done; fi
+  if is_recovery_in_state started finished && load_credentials "${DATA_DIR}"; then
+    state=$(probe_server "${HOST}")
+    if [[ "${state}" == 'serving' ]]; then exit_already_done; fi
+    if is_recovery_in_state started; then require_restored_cluster_down; fi
+    warn "the cluster restored by recovery ${RUN_DIR##*-} is not serving. If a member is only restarting, wait for it instead of recovering again"
+  fi
+  if has_started_restored_cluster || is_recovery_abandoned; then select_next_recovery_dir; fi
+  if ((${OPTIONS[--incident]:-0} > ${RUN_DIR##*-})); then RUN_DIR="plan-recovery/${PLAN}-${OPTIONS[--incident]}"; fi
+}
+
+# Prints another server that is serving the restored cluster, or nothing. The argument names the recovery, as PLAN-N.
+find_server_in_restored_cluster() {
+  local name="$1"
+  local serving host published
+  local other_cluster='authentication failed|user name is empty|certificate|no such file'
+  probe_etcd_servers "${OTHER_SERVERS[*]}"
+  serving=$(get_other_servers_in_state serving)
+  for host in ${serving}; do
+    if ! published=$(ETCDCTL_ENDPOINTS="${CLIENT_URL_OF["${host}"]}" \
+      retry_once get_recovery_id_from_etcd 2>"${SCRATCH}/error"); then
+      # The restored cluster accepts this host's credentials, so a server that rejects them is in another cluster. Skip
+      # such a server. Skip it too if this host's credential files are missing.
+      if has_match -iE "${other_cluster}" "${SCRATCH}/error"; then continue; fi
+      die 75 "could not read whether etcd on ${host} belongs to the restored cluster: $(<"${SCRATCH}/error")" \
+        'run this script again in a minute'
+    elif [[ "${published%.*}" == "${name}" ]]; then
+      echo "${host}"
+      return
+    fi
+  done
+}
+
+# Succeeds if phase 4 was interrupted before it allowed this host's Control Plane to start. No other server can have
+# joined by then, so running phase 4 again is enough. No new recovery is needed.
+is_phase_4_interrupted() {
+  if ! is_recovery_in_state started || ! has_recovery_file id || has_finished_phase_4; then return 1; fi
+  [[ ! -d "${RUN_DIR%/*}/joined/$(<"${RUN_DIR}/id")" ]]
+}
+
+has_finished_phase_4() { has_recorded_step start; }
+
+# Extracts the recovery host from a recovery's name or ID, which has the form CLUSTER-HOST-DIGEST-N[.SUFFIX].
+get_host_of_recovery() {
+  local without_cluster="${1#"${CLUSTER}-"}"
+  printf '%s\n' "${without_cluster%-*-*}"
+}
+
+# Succeeds if the recovery in a directory has stopped halfway. That means that the old etcd data is set aside, but the
+# host has neither started with new data nor finished a rollback.
+is_unfinished_recovery_dir() {
+  local directory="$1"
+  local state
+  if [[ ! -e "${directory}/before/etcd" ]]; then return 1; fi
+  state=$(get_recovery_state "${directory}") || abort
+  if [[ "${state}" == 'cleared' ]]; then
+    # Check the host's data to see whether it has rejoined, because earlier releases left no marker file for that. The
+    # recovery is unfinished if the host has no etcd WAL, or is still configured as a client.
+    [[ ! -d etcd/member/wal ]] || {
+      [[ -s generated.config.json ]] && is_true -Rs '[fromjson? | .etcd_mode?] == ["client"]' generated.config.json
+    }
+  else
+    is_one_of "${state}" restored rolling-back
+  fi
+}
+
+# Succeeds if the start guard lets this host's Control Plane start. The guard requires the directory joined/RECOVERY_ID,
+# which a server with old etcd data lacks. That directory is outside RUN_DIR, so that deleting RUN_DIR to free space
+# does not block the Control Plane.
+is_service_start_allowed() { [[ -d "plan-recovery/joined/${RECOVERY_ID}" ]]; }
+
+# Prints the ID of the recovery that restored this cluster, which is stored in the etcd key plan-recovery.
+get_recovery_id_from_etcd() { etcdctl_timed get --print-value-only plan-recovery; }
+
+# == set-aside.sh
+# A recovery deletes no data. It moves the old files into the directory RUN_DIR/before, so a rollback can put them back.
+
+# Prints a digest of the names, inodes, sizes and modification times of the files in an etcd data directory. Renaming
+# the directory does not change the digest, but writing, replacing or deleting a file does.
+get_data_digest() {
+  local directory="$1"
+  if [[ -d "${directory}/member" ]]; then
+    find "${directory}/member" -ignore_readdir_race -type f -printf '%f %i %s %T@\n'
+  fi | sort | sha256sum
+}
+
+is_original_etcd_moved_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
+
+# Prints the current path of the original etcd directory, which this recovery may already have moved aside.
+get_original_data_dir() {
+  if is_original_etcd_moved_aside; then echo "${RUN_DIR}/before/etcd"; else echo etcd; fi
+}
+
+# == steps.sh
+# The record of finished steps: the file `steps` in a recovery's directory. It lets an interrupted script continue.
+# Each line is `STEP TIME [RESULT]`, or `STEP forgotten` if the step has to run again. A later line replaces an earlier
+# one. A script that finishes is recorded under the name of its job, such as `restore`.
+
+# Succeeds if the record has the given step.
+has_recorded_step() {
+  local name="$1"
+  local -A RECORDED
+  load_step_record || abort
+  [[ -n "${RECORDED["${name}"]:-}" ]]
+}
+
+# Reads the record in RUN_DIR into RECORDED, which maps each step to `TIME [RESULT]`. The caller declares that array.
+load_step_record() {
+  local name='' entry
+  RECORDED=()
+  load_steps_of_earlier_release || return
+  if [[ ! -e "${RUN_DIR}/steps" ]]; then return 0; fi
+  # bash takes a read error for the end of the file, so cat has to tell the two apart.
+  if ! read -r _ 2>/dev/null <"${RUN_DIR}/steps"; then cat -- "${RUN_DIR}/steps" >/dev/null || return; fi
+  while read -r name entry || [[ -n "${name}" ]]; do
+    case "${entry}" in
+      '') ;; # a power cut has torn this line
+      [0-9]*) RECORDED["${name}"]="${entry}" ;;
+      *) RECORDED["${name}"]='' ;;
+    esac
+  done <"${RUN_DIR}/steps"
+}
+
+# Earlier releases left one file for each step, such as 05-remove-host-2-on-host-1.sh.done. Adds those steps to RECORDED.
+load_steps_of_earlier_release() {
+  local file name
+  local -A new_name_of=([clear]='client-clear' [restart]='client-restart' ['start-clients']='clients'
+    [returned]='reattach' [closed]='verify')
+  for file in "${RUN_DIR}"/{*.sh.done,started,cleared,joining,returned,closed,superseded,quorum-intact} \
+    "${RUN_DIR}"/{new-machine,new-node,deploying,from-backup}; do
+    if [[ ! -e "${file}" ]]; then continue; fi
+    name="${file##*/}"
+    if [[ "${name}" =~ ^([0-9]+-)?(.+)-on-"${HOST:-}"\.sh\.done$ ]]; then name="${BASH_REMATCH[2]}"; fi
+    RECORDED["${new_name_of["${name}"]:-${name}}"]=$(get_modification_time "${file}") || return
+  done
+}
+
+# == read-restore-plan.jq
+
+# Converts a restore plan into lines for bash. Line 1 is the plan without its checksum, so that the caller
+# can recompute the checksum. Each further line is NAME VALUE, for a field that the phases use.
+jq_read_restore_plan() {
+  jq '
+    [inputs] | select(length == 1)[0]
+    | del(.checksum), ({checksum, format, steps, fence, survivors} + .promotion + .facts.options
+      + (.facts | {recoveryHost: .host, bundle, recovery, boot, uptime, addresses, fileRevision: .data.fileRevision})
+      + {decisions: [.facts.decisions | to_entries[] | "\(.key)=\(.value)"]}
+      + (.facts.backup | {backupFile: .file, backupRevision: .revision, backupMember: .member})
+      + (.facts.orchestrator | del(.settings))
+      + (.facts.servers | map({"server:\(.id)": [.state, .revision // "unknown"]}) | add)
+      | to_entries[] | select(.value) | "\(.key) \([.value] | flatten | map(tostring) | join(" "))")' "$@"
+}
+
+# ==== 6. Quorum =======================================================================================================
+
+# == old-cluster.sh
+# The old cluster can run without this host: behind a network partition, or when its servers boot again. Patroni may
+# then promote a replica there, and this host's etcd data would not show that promotion.
+
+# Prints the revision at which the restore plan takes this host's etcd data to be current, or nothing if it does not.
+get_trusted_revision() { get_restore_plan_field .promotion.currentRevision; }
+
+# Succeeds if the restore plan treats this host's etcd data as current, although the old cluster has gone on without it.
+# The evidence is the file plan-recovery/leader-seen. It counts only until this host's revision has risen.
+has_seen_old_cluster_leader() {
+  local revision
+  if [[ ! -e plan-recovery/leader-seen ]]; then return 1; fi
+  revision=$(get_trusted_revision) || abort
+  [[ -n "${revision}" ]] && ((revision <= $(<plan-recovery/leader-seen)))
+}
+
+# == quorum.sh
+
+# Decides from the latest probes of the servers whether quorum is lost. Sets QUORUM_VERDICT (such as `lost` or `kept`),
+# QUORUM_HOSTS (the servers that cause that result) and TALLY (a phrase that says how many voting members can run).
+assess_quorum_from_probes() {
+  local host result
+  result=$(
+    for host in "${SERVERS[@]}"; do
+      echo "${host} ${STATE_OF["${host}"]:-unreachable} ${VOTERS_OF["${host}"]:-}"
+    done | jq_assess_server_probes -Rnr
+  )
+  IFS=';' read -r QUORUM_VERDICT QUORUM_HOSTS TALLY <<<"${result}"
+}
+
+# Prints advice for the case that enough voting members can run to elect a leader.
+get_quorum_not_lost_advice() {
+  local start_command advice='quorum is not lost: start those servers, and let them reach each other'
+  if has_recovery_file id; then
+    echo 'to return to the old cluster, roll back with rollback.sh. To continue this recovery, power off the other servers and run this script again'
+    return
+  fi
+  if [[ "${STATE_OF["${HOST}"]}" == 'startable' ]]; then
+    start_command=$(get_start_command)
+    advice+=" (here: ${start_command})"
+  fi
+  advice+='. If the data here is damaged, add --from BACKUP'
+  if [[ -d plan-recovery/joined ]]; then advice+='. Power off any server that has not rejoined since an earlier recovery'; fi
+  echo "${advice}"
+}
+
+# Exits unless etcd has stopped at the former address of every server that has moved.
+# Then probes the given servers, and decides whether quorum is lost. `seconds` is the connection timeout.
+assess_quorum_of_servers() {
+  local servers="$1" seconds="${2:-}"
+  require_no_etcd_at_old_addresses "${seconds}"
+  probe_etcd_servers "${servers}" "${seconds}"
+  if is_one_of unknown "${STATE_OF[@]}"; then
+    sleep 2 # a server may be starting or stopping right now
+    probe_etcd_servers "${servers}" "${seconds}"
+  fi
+  assess_quorum_from_probes
+}
+
+# ==== 7. Archives =====================================================================================================
+
+# == archive.sh
+
+# Prints the archives that this host has written, newest first. The order comes from the sequence number at the end of
+# each name, because the clock may have been wrong.
+list_archives() {
+  local candidate
+  for candidate in "${DATA_DIR}/plan-recovery/snapshots/${CLUSTER}-${HOST}-"????????T??????Z-*.tar; do
+    if [[ "${candidate}" =~ Z-([1-9][0-9]*)\.tar$ ]]; then
+      printf '%s\t%s\n' "${BASH_REMATCH[1]}" "${candidate}"
+    fi
+  done | sort -rn | cut -f 2-
+}
+
+# Prints the paths of the local backups, newest first. A bare snapshot has no sequence number, so its modification time
+# decides whether it comes before or after the archives.
+list_backup_files() {
+  local directory="${DATA_DIR}/plan-recovery/snapshots" archives snapshots file
+  local -a newer=() older=()
+  if ! is_file_system_responding "${directory}"; then
+    warn "the backups in ${directory} are ignored, because their file system does not respond"
+    return 0
+  fi
+  if [[ ! -d "${directory}" ]]; then return 0; fi
+  archives=$(list_archives)
+  snapshots=$(find -L "${directory}" -maxdepth 1 -type f -name '*.db' -printf '%T@\t%p\n' | sort -rn | cut -f 2-)
+  while IFS= read -r file; do
+    if [[ "${file}" -nt "${archives%%$'\n'*}" ]]; then
+      newer+=("${file}")
+    else
+      older+=("${file}")
+    fi
+  done <<<"${snapshots}"
+  printf '%s\n' "${newer[@]}" "${archives}" "${older[@]}" | sed '/^$/d'
+}
+
+# Prints the revision, creation time and path of each local backup, newest first, without verifying it.
+# One jq reads all of their summaries, because there can be hundreds, and databases are read-only meanwhile.
+list_backups() {
+  local files file summary modified
+  files=$(list_backup_files)
+  if [[ -z "${files}" ]]; then return 0; fi
+  while IFS= read -r file; do
+    if [[ "${file}" == *.db ]]; then
+      # Give up after 5 s, so that a large snapshot cannot delay the list. etcdutl has to read the whole file.
+      summary=$(with_timeout 5 etcdutl snapshot status -w json -- "${file}") || summary=''
+      modified=$(get_modification_time "${file}") || modified=''
+    else
+      summary=$(with_timeout 5 tar -xOf "${file}" --occurrence manifest.json) || summary=''
+      modified=''
+    fi
+    printf '%s\t%s\t%s\n' "${summary//[$'\t\n']/ }" "${modified}" "${file}"
+  done <<<"${files}" 2>/dev/null | jq_summarize_backups -Rr
+}
+
+# Prints the SHA-256 of standard input. openssl is several times faster than sha256sum on most hosts.
+sha256_of_stdin() {
+  openssl dgst -sha256 -r | cut -d ' ' -f 1
+}
+
+# Exits because a backup is unusable.
+reject_backup() {
+  local file="$1" problem="$2"
+  die 78 "${file} ${problem}" 'copy the file again, or use another backup'
+}
+
+# Verifies the SHA-256 that etcd appends to a snapshot, because "etcdutl snapshot status" ignores that checksum.
+has_valid_snapshot_checksum() {
+  local file="$1" expected actual
+  expected=$(tail -c 32 -- "${file}" | od -An -v -tx1 | tr -d ' \n') || abort
+  actual=$(head -c -32 -- "${file}" | sha256_of_stdin) || abort
+  [[ "${actual}" == "${expected}" ]]
+}
+
+# Prints etcdutl's report on a snapshot, or etcdutl's error message if the snapshot is damaged. A crash counts as damage
+# too, because a damaged page can make etcd's database library panic or read beyond the end of the file.
+get_snapshot_status() {
+  local file="$1"
+  local header='invalid database|file size too small|checksum error|version mismatch'
+  local content='integrity check failed|nil bucket|bucket key iteration|panic: |unexpected fault address'
+  get_output_allowing_failure "^[12] .*(${header}|${content})" \
+    with_timeout "${DEADLINE_TRANSFER}" etcdutl snapshot status -w json -- "${file}"
+}
+
+# Prints a snapshot's revision, key count, storage version, size and CA fingerprint as JSON, for a backup's manifest.
+# Prints nothing if etcdutl finds the snapshot damaged.
+get_snapshot_metadata() {
+  local file="$1" size token report
+  size=$(get_file_size "${file}") || return
+  # The cluster's join token starts with the fingerprint of its CA.
+  token=$({ grep -azoE -m 1 'PGEDGE-[0-9a-f]{64}' -- "${file}" || has_exit_status 1; } | tr -d '\0') || return
+  report=$(get_snapshot_status "${file}") || return
+  # The storage version is empty until etcd 3.6 has recorded one, which means the 3.5 format.
+  jq -R --argjson size "${size}" --arg ca "${token:7:64}" 'fromjson? | objects | select(has("totalKey"))
+    | {revision, keys: .totalKey, storageVersion: ((.version | select(. != "")) // "3.5"), $size, $ca}' <<<"${report}"
+}
+
+# Prints the voting members in a snapshot, by searching the file for their JSON records. The pattern skips learners,
+# whose records have an extra field before the name. A recently removed member may still be found in a free page of the
+# file. At worst, the operator then has to fence one more host.
+get_snapshot_voters() {
+  local file="$1"
+  { grep -azoE '"peerURLs":\[[^]]*\],"name":"[[:alnum:]._-]+"' -- "${file}" || has_exit_status 1; } | tr '\0' '\n' \
+    | sed -n 's/.*"name":"\(.*\)"/\1/p' | sort -u
+}
+
+# Verifies a bare etcd snapshot or a copy of etcd's database file, and describes it in a new manifest.json.
+open_bare_snapshot() {
+  local file="$1" directory="$2" size created facts voters
+  size=$(get_file_size "${file}")
+  created=$(get_modification_time "${file}")
+  # etcd's database file consists of whole pages, and a saved snapshot adds a 32-byte checksum. The checksum is verified
+  # first, because a damaged page can make etcdutl use all the memory that it can get.
+  if ((size % 512 == 32)); then
+    has_valid_snapshot_checksum "${file}" || reject_backup "${file}" 'is damaged: its checksum does not match'
+  elif ((size == 0 || size % 512 != 0)); then
+    reject_backup "${file}" 'is truncated, or is not a backup'
+  fi
+  facts=$(get_snapshot_metadata "${file}")
+  if [[ -z "${facts}" ]]; then reject_backup "${file}" 'is damaged, or is not a backup: etcdutl cannot read it'; fi
+  voters=$(get_snapshot_voters "${file}")
+  jq --argjson created "${created}" --arg voters "${voters}" '. + {$created, host: null, voters: ($voters / "\n")}' \
+    <<<"${facts}" >"${directory}/manifest.json"
+}
+
+# Runs the given tar command. Fails if tar reports a malformed or truncated archive, or a missing file.
+is_tar_archive_readable() {
+  local malformed='not look like a tar archive|skipping to next header|malformed|archive (contains|value|octal|base-256)'
+  is_successful "^2 .*(${malformed}|unexpected eof in archive|not found in archive)" "$@"
+}
+
+# Extracts the manifest, and exits unless it is intact, in a known format and from this cluster.
+unpack_manifest() {
+  local file="$1" archive_head="$2" directory="$3" format cluster
+  if ! is_tar_archive_readable tar -xf - -C "${directory}" --occurrence manifest.json manifest.sha256 \
+    <"${archive_head}" \
+    || ! has_matching_checksums "${directory}" <"${directory}/manifest.sha256"; then
+    reject_backup "${file}" 'is damaged, or is not a backup: it has no valid manifest'
+  fi
+  format=$(jq -r .format "${directory}/manifest.json")
+  if [[ "${format}" != 'backup/1' ]]; then
+    die 78 "${file} has the unknown format ${format}" 'use the bundle that made this backup'
+  fi
+  cluster=$(jq -r .cluster "${directory}/manifest.json")
+  if [[ "${cluster}" != "${CLUSTER}" ]]; then
+    die 78 "${file} is a backup of cluster ${cluster}, not ${CLUSTER}" \
+      "use a backup of ${CLUSTER}, or the bundle of ${cluster}"
+  fi
+}
+
+# Verifies the files in a backup archive against its manifest, and extracts every file except the etcd snapshot.
+open_archive() {
+  local file="$1" directory="$2" checksums names size
+  local archive_head="${directory}/head.tar" manifest="${directory}/manifest.json"
+  require_gnu_tar
+  read_archive_head "${file}" "${directory}"
+  size=$(get_file_size "${file}")
+  if is_plain_archive "${directory}" && ((size % 10240 != 0)); then
+    reject_backup "${file}" 'is truncated: it ends in the middle of a tar record'
+  fi
+  unpack_manifest "${file}" "${archive_head}" "${directory}"
+
+  checksums=$(jq -r '.files | del(."snapshot.db") | to_entries[] | "\(.value)  \(.key)"' "${manifest}")
+  names=$(cut -c 67- <<<"${checksums}")
+  if ! is_tar_archive_readable tar -xf "${archive_head}" -C "${directory}" --occurrence --no-recursion \
+    --verbatim-files-from -T - <<<"${names}" || ! has_matching_checksums "${directory}" <<<"${checksums}"; then
+    reject_backup "${file}" 'is truncated or damaged: its certificates and configuration do not match the manifest'
+  fi
+  rm -- "${archive_head}"
+
+  # Verify the snapshot. To save time, --apply and --skip-snapshot skip this check for a large snapshot. That is safe
+  # with --apply, because extract_snapshot verifies the snapshot later, before anything is stopped.
+  size=$(jq '.size // 0' "${manifest}")
+  if [[ -z "${OPTIONS[--apply]:-}${OPTIONS['--skip-snapshot']:-}" ]] || ((size < 16 * 1024 * 1024)); then
+    verify_archived_snapshot "${file}" "${directory}"
+  fi
+}
+
+# Succeeds if the archive that was opened into `directory` is neither encrypted nor compressed.
+is_plain_archive() {
+  local directory="$1"
+  [[ -z "$(<"${directory}/decoders")" ]]
+}
+
+verify_archived_snapshot() {
+  local file="$1" directory="$2"
+  local checksum
+  checksum=$(stream_snapshot "${file}" "${directory}" 2>/dev/null | sha256_of_stdin) \
+    || reject_if_truncated "${file}" "${directory}" || abort
+  require_snapshot_checksum "${file}" "${directory}" "${checksum}"
+}
+
+# Exits if an extraction has just failed because the archive is damaged. To rule out a full disk, this reads the archive
+# again without writing anything. If the archive is intact, returns the exit status of the failed extraction.
+reject_if_truncated() {
+  local status="$?" file="$1" directory="$2"
+  if ! is_backup_decodable "${file}" "${directory}" \
+    || ! is_tar_archive_readable read_and_discard_snapshot "${file}" "${directory}"; then
+    reject_backup "${file}" 'is truncated or damaged: it cannot be read to the end'
+  fi
+  return "${status}"
+}
+
+# Reads the snapshot in an archive and discards it, to test whether the archive is readable.
+read_and_discard_snapshot() { stream_snapshot "$@" >/dev/null; }
+
+# Verifies a backup of any format, and exits if the backup is unusable. Writes only to the given directory:
+# manifest.json and, for an archive, the certificates and configuration.
+open_backup() {
+  local file="$1" directory="$2" format version ca
+  require_responding_file_system "${file}" 'start the file server, or use another copy of the backup'
+  if [[ -p "${file}" ]]; then die 78 "${file} is a pipe, but a backup is read several times" 'save it as a file'; fi
+  if [[ ! -f "${file}" ]]; then die 78 "backup ${file} not found" 'copy it to this host, or correct the path'; fi
+  mkdir -p -- "${directory}"
+  format=$(get_backup_format "${file}")
+  if [[ "${format}" == 'snapshot' ]]; then
+    open_bare_snapshot "${file}" "${directory}"
+  else
+    open_archive "${file}" "${directory}"
+  fi
+  version=$(jq -r .storageVersion "${directory}/manifest.json")
+  if [[ ! "${version}" =~ ^3\.[56](\.|$) ]]; then
+    die 78 "${file} has etcd storage version ${version}, not 3.6" 'use a backup from etcd 3.5 or 3.6 that has never been opened by a later etcd release'
+  fi
+  ca=$(jq -r .ca "${directory}/manifest.json")
+  if [[ -z "${ca}" ]]; then
+    die 78 "${file} is not a Control Plane backup: it contains no join token" "use a backup of ${CLUSTER}"
+  fi
+}
+
+# == encoding.sh
+# An archive may be encrypted, compressed, or both in either order. The format is detected from the content rather than
+# the file name, because files get renamed in transit.
+
+# Detects a backup's format from its first bytes. Prints `archive`, `snapshot`, or the program that decrypts or
+# decompresses the file.
+get_backup_format() {
+  local file="$1" magic
+  magic=$(head -c 13 -- "${file}" | od -An -v -tx1 | tr -d ' \n') || return
+  case "${magic}" in
+    6d616e69666573742e6a736f6e) echo archive ;;                   # manifest.json
+    6167652d656e6372* | 2d2d2d2d2d424547494e204147) echo 'age' ;; # age-encr, -----BEGIN AG
+    1f8b*) echo 'gzip' ;;
+    28b52ffd*) echo 'zstd' ;;
+    fd377a585a*) echo 'xz' ;;
+    425a68*) echo 'bzip2' ;;
+    *) echo snapshot ;;
+  esac
+}
+
+# Exits unless any key given with --identity is non-empty.
+# Saves that age private key in the in-memory scratch directory, because a key from a pipe can be read only once.
+load_age_private_key() {
+  local identity="${OPTIONS[--identity]:-}"
+  if [[ -z "${identity}" || -e "${SCRATCH}/identity" ]]; then return; fi
+  read_age_private_key "${identity}" >"${SCRATCH}/identity"
+  if [[ ! -s "${SCRATCH}/identity" ]]; then
+    die 64 "--identity ${identity} is empty" 'check the command that prints the key; a pipe can be read only once'
+  fi
+}
+
+read_age_private_key() {
+  local identity="$1"
+  if [[ "${identity}" == '-' && -t 0 ]]; then
+    ask_for_secret 'Paste the age private key' AGE-
+  elif [[ "${identity}" == '-' ]] || [[ -r "${identity}" && ! -d "${identity}" ]]; then
+    cat -- "${identity}"
+  else
+    die 64 "key file ${identity} not found" \
+      'correct the path after --identity. sudo does not pass on <(COMMAND), so pipe the key into --identity - instead'
+  fi
+}
+
+# Exits if the program that decrypts or decompresses a backup is missing, or if age has no private key.
+require_decoder() {
+  local file="$1" decoder="$2"
+  if [[ "${decoder}" == 'age' && -z "${OPTIONS[--identity]:-}" ]]; then
+    exit_to_prompt_for_option "A key is needed: ${file} is encrypted" --identity -
+    die 64 "${file} is encrypted" 'add --identity KEYFILE, the file with the age private key'
+  elif ! type -P "${decoder}" >/dev/null; then
+    die 69 "${decoder} is not installed, and is needed to read ${file}" \
+      "install it, or run \"${decoder} -d\" on another machine and use the resulting file"
+  elif [[ "${decoder}" == 'age' ]]; then
+    load_age_private_key
+  fi
+}
+
+# Decrypts and decompresses standard input by piping it through the given programs, such as age and gzip, in order.
+decode_backup() {
+  local decoder="$1"
+  if (($# > 1)); then
+    decode_backup "${decoder}" | decode_backup "${@:2}"
+  elif [[ "${decoder}" == 'age' ]]; then
+    age --decrypt --identity "${SCRATCH}/identity"
+  else
+    "${decoder}" -dc
+  fi
+}
+
+# Succeeds if the exit status and error of age or a decompressor say something about the backup: it is intact, it is
+# damaged, or the key is wrong. Fails if the program stopped for an unrelated reason, such as a lack of memory.
+is_decoder_result_conclusive() {
+  local status="$1" error="$2"
+  local cut_off='unexpected (end of|eof)|premature end|ends unexpectedly'
+  local damaged='invalid compressed data|corrupt|data integrity error|decoding error|trailing garbage|unknown method'
+  local foreign='not in gzip format|not a bzip2 file|unsupported (format|options)|format not recognized|not supported'
+  local encrypted='age: error: .*(identit|header|nonce|armor|payload|chunk|trailing data|secret key|passphrase)'
+  # Rule out an I/O error first. age's message for it can contain a word such as "header", and would look like damage.
+  if [[ "${error}" == *'read /dev/stdin: '* ]]; then return 1; fi
+  has_valid_answer "^[12] .*(${cut_off}|${damaged}|${foreign}|${encrypted})" "${status}" "${error}"
+}
+
+# Succeeds if a whole backup archive can be decrypted and decompressed. The decoders, such as age and gzip, are added to
+# the pipeline one at a time, to show which one fails. In a full pipeline, one decoder's failure would look like a
+# truncated file to the next decoder.
+is_backup_decodable() {
+  local file="$1" directory="$2"
+  local count error status=0
+  local -a decoders
+  read -ra decoders <"${directory}/decoders"
+  for ((count = 1; count <= ${#decoders[@]}; count++)); do
+    error=$(decode_backup "${decoders[@]:0:count}" <"${file}" 2>&1 >/dev/null) || status=$?
+    is_decoder_result_conclusive "${status}" "${error}" \
+      || report_program_failure "${decoders[count - 1]}" "${status}" "${error}" || abort
+    if ((status != 0)); then return 1; fi
+  done
+}
+
+# Decrypts and decompresses the first 16 MiB of an archive into head.tar in the given directory. That much includes
+# every file except the snapshot. Also lists the programs that it used, such as age and gzip, in the file "decoders".
+read_archive_head() {
+  local file="$1" directory="$2"
+  local format error status size
+  local -a decoders=()
+  head -c 16M -- "${file}" >"${directory}/head.tar"
+  while true; do
+    format=$(get_backup_format "${directory}/head.tar")
+    if [[ "${format}" == 'archive' ]]; then break; fi
+    if [[ "${format}" == 'snapshot' ]] || ((${#decoders[@]} > 3)); then
+      die 78 "${file} is not a backup archive, even after decoding it with ${decoders[*]}" \
+        "if it is a bare etcd snapshot, unpack it with ${decoders[0]} -d and use the resulting file"
+    fi
+    require_decoder "${file}" "${format}"
+    decoders+=("${format}")
+    status=0
+    error=$({ decode_backup "${decoders[@]}" <"${file}" | head -c 16M >"${directory}/head.tar"; } 2>&1) || status=$?
+    size=$(get_file_size "${directory}/head.tar")
+    # After 16 MiB, head closes the pipe, which makes the decoding program fail. So ignore an error at that size.
+    if ((size == 16 * 1024 * 1024 || (status == 0 && size > 0))); then continue; fi
+    is_decoder_result_conclusive "${status}" "${error}" || report_program_failure "${format}" "${status}" "${error}"
+    if [[ "${format}" != 'age' ]] || ((size > 0)); then
+      reject_backup "${file}" "is truncated or damaged: ${error//$'\n'/ }"
+    fi
+    die 78 "cannot decrypt ${file} with ${OPTIONS[--identity]} (${error%%$'\n'*})" \
+      'use a private key that matches before.recipients; if this key already matches, the backup is truncated or damaged'
+  done
+  echo "${decoders[*]}" >"${directory}/decoders"
+}
+
+# Writes the etcd snapshot in a backup archive to standard output. `directory` is where open_backup has unpacked the
+# archive's other files.
+stream_snapshot() {
+  local file="$1" directory="$2"
+  local -a decoders
+  # With --ignore-zeros, tar reads to the very end, so age gets to authenticate all of the file.
+  local -a extract=(tar -xO --blocking-factor 160 --read-full-records --ignore-zeros -f - snapshot.db)
+  read -ra decoders <"${directory}/decoders"
+  if ((${#decoders[@]} > 0)); then
+    decode_backup "${decoders[@]}" <"${file}" | "${extract[@]}"
+  else
+    "${extract[@]}" <"${file}"
+  fi
+}
+
+# == files.sh
+# Finds the files that the Control Plane needs outside its data directory, such as TLS certificates. They are taken from
+# this machine, or else from this host's backup archive.
+
+# Remembers the directory of an extracted backup, as the fallback for any file that this machine lacks.
+use_archive_files() { ARCHIVE_DIR="$1"; }
+
+# Succeeds if a backup archive has been extracted, and can supply files that this machine lacks.
+has_archive_files() { [[ -n "${ARCHIVE_DIR:-}" ]]; }
+
+is_rehearsing_as_new_machine() { [[ -n "${NEW_MACHINE:-}" ]]; }
+
+# Prints the path at which a file can be read now: on this machine, or else in the extracted backup. Fails if neither
+# has it.
+find_file_locally_or_in_backup() {
+  local path="$1"
+  local archived="${ARCHIVE_DIR:-/nonexistent}/files${path}"
+  if ! is_rehearsing_as_new_machine && [[ -s "${path}" || (-e "${path}" && ! -e "${archived}") ]]; then
+    printf '%s\n' "${path}"
+  elif [[ -e "${archived}" ]]; then
+    printf '%s\n' "${archived}"
+  else
+    return 1
+  fi
+}
+
+# Exits if a file is missing both on this machine and in the backup. The argument `user` says what needs the file.
+require_file() {
+  local path="$1" user="$2"
+  if find_file_locally_or_in_backup "${path}" >/dev/null; then return; fi
+  if is_rehearsing_as_new_machine; then
+    die 78 "the backup does not contain ${path}, which ${user} needs" \
+      'put the file on this machine or list it in before.files in the inventory, take a backup, then run this script again'
+  fi
+  die 78 "${path}, which ${user} needs, is missing" 'copy it to this machine, then run this script again'
+}
+
+# Applies a jq filter to the backup's running.json, which describes the Control Plane that was running when the backup
+# was taken. Prints nothing if the backup lacks that file, as bare snapshots and archives of earlier releases do.
+get_backup_metadata() {
+  local filter="$1"
+  local record="${ARCHIVE_DIR:-${SCRATCH}/backup}/running.json"
+  if [[ -e "${record}" ]]; then jq -r "${filter} // empty" "${record}"; fi
+}
+
+# Checks that the API's TLS files exist and have not expired. With bad files, the API would fail to start or would
+# reject the scripts. Without this check, nobody would notice until phase 4, when the databases are already down.
+require_valid_api_certificates() {
+  local installed paths path file
+  if ! installed=$(list_tls_files); then
+    warn "could not list the TLS files of ${SERVICE}, so the script checks only the TLS files listed in the inventory or the backup"
+    installed=''
+  fi
+  paths=$(
+    printf '%s\n' "${API_TLS[@]}"
+    if has_archive_files; then get_backup_metadata '.tlsFiles[]'; fi
+    printf '%s\n' "${installed}"
+  )
+  while IFS= read -r path; do
+    if [[ "${path}" != /* ]]; then continue; fi
+    require_file "${path}" 'the API'
+    file=$(find_file_locally_or_in_backup "${path}")
+    if has_expired_certificate "${file}"; then
+      die 78 "the API certificate ${path} has expired" \
+        "correct the clock (date), or install a renewed certificate as ${path}; then run this script again"
+    fi
+  done <<<"${paths}"
+  if has_moved "${HOST}"; then require_api_cert_for_new_address "${paths}"; fi
+}
+
+# Succeeds if a certificate has expired. A file with several CA certificates never counts as expired, because the file
+# stays usable as long as one of them is valid.
+has_expired_certificate() {
+  local file="$1"
+  local count text
+  is_certificate "${file}" || return
+  count=$(awk '/BEGIN CERTIFICATE/ { count++ } END { print count + 0 }' "${file}") || abort
+  text=$(call_openssl x509 -noout -text -in "${file}") || abort
+  if ((count > 1)) && [[ "${text}" == *CA:TRUE* ]]; then return 1; fi
+  ! is_successful '^1 .*certificate will expire' call_openssl x509 -noout -checkend 0 -in "${file}"
+}
+
+# Exits if the API's certificate covers this host's old address but not its new one. The operator must then replace it,
+# because only the operator's CA can sign it. Any of the given TLS files could be that certificate, so the check passes
+# as soon as one file covers the new address.
+require_api_cert_for_new_address() {
+  local paths="$1"
+  local path file outdated=''
+  while IFS= read -r path; do
+    if [[ "${path}" != /* ]]; then continue; fi
+    file=$(find_file_locally_or_in_backup "${path}")
+    if is_certificate_valid_for "${file}" "${ADDRESS}"; then return 0; fi
+    if is_certificate_valid_for "${file}" "${FORMER_ADDRESS_OF["${HOST}"]}"; then outdated="${path}"; fi
+  done <<<"${paths}"
+  if [[ -n "${outdated}" ]]; then
+    die 78 "the API certificate ${outdated} does not cover ${ADDRESS}" \
+      "replace ${outdated} with a certificate that covers ${ADDRESS}, then run this script again"
+  fi
+}
+
+# == share.sh
+# Detects a network share that hangs. Backups may be on such a share, and the outage may have taken it down too.
+
+# Fails if the file system of a path does not answer within 3 s. Check this before using a path on a share, where an
+# access could block forever. The path need not exist. The test reads the file system's statistics, because those are
+# never cached.
+is_file_system_responding() {
+  local path="$1"
+  local status=0 timed_out=124
+  with_timeout 3 stat -f -- "${path}" || status="$?"
+  ((status != timed_out))
+} >/dev/null 2>&1
+
+require_responding_file_system() {
+  local path="$1" fix="$2"
+  if ! is_file_system_responding "${path}"; then die 75 "the file system of ${path} does not respond" "${fix}"; fi
+}
+
+# == version.sh
+
+# Converts a version to MAJOR * 1000 + MINOR, so that releases can be compared. Prints 0 for a development build.
+get_release_number() {
+  local version="$1"
+  if [[ "${version}" =~ ^v?([0-9]+)\.([0-9]+) ]]; then
+    echo "$((10#${BASH_REMATCH[1]} * 1000 + 10#${BASH_REMATCH[2]}))"
+  else
+    echo 0
+  fi
+}
+
+# == summarize-backups.jq
+
+# Prints the revision, creation time and path of each backup. An input line has three fields, separated by tabs:
+# the backup's summary as JSON, the modification time of a bare snapshot, and the path.
+jq_summarize_backups() {
+  jq '
+    capture("^(?<json>[^\t]*)\t(?<modified>[^\t]*)\t(?<path>.*)")
+    | [.json | fromjson? | objects][0] as $summary
+    | "\($summary.revision // "unknown")\t\($summary.created // (.modified | select(. != "")) // "unknown")\t\(.path)"' "$@"
+}
+
+# ==== 8. Swarm ========================================================================================================
+
+# == force-new-cluster.sh
+
+# Exits unless this machine manages a Swarm that has a leader and no other recovery in progress, or can safely force a
+# new Swarm cluster, or needs a new Swarm and has a stack file for it.
+# Sets SWARM_ACTION to what phase 1 must do to get a Swarm with a leader:
+#   keep      nothing
+#   force     run docker swarm init --force-new-cluster
+#   create    create an empty Swarm, if there is none, and deploy the stack file
+#   replace   leave the Swarm and create an empty Swarm, because this machine's address has changed
+choose_swarm_action() {
+  local node_state early_counts=''
+  load_docker_info
+  load_swarm_settings
+  node_state=$(get_docker_info .Swarm.LocalNodeState)
+  if [[ "${node_state}" == 'inactive' ]]; then
+    require_no_leftover_swarm_state
+    SWARM_ACTION='create'
+    # Rarely: this machine has no Swarm or no stack
+    require_usable_stack_file 'this machine is not in a Swarm'
+    report_new_swarm_settings
+    return
+  elif has_stale_swarm_address; then
+    SWARM_ACTION='replace'
+    # Rarely: this host has moved
+    require_usable_stack_file 'this machine needs a new Swarm because its address has changed'
+    report_new_swarm_settings
+    return
+  fi
+  require_swarm_manager
+  if wait "${MANAGER_COUNT_PID}"; then early_counts=$(<"${SCRATCH}/managers"); fi
+  SWARM_ACTION=$(get_swarm_action "${early_counts}")
+  if [[ "${SWARM_ACTION}" == 'force' ]]; then
+    require_safe_to_force_new_cluster
+    if can_prompt_operator; then return; fi # the confirmation prompt already warns of the restart
+    if is_run_by_recover_sh; then inform_once "Forcing a new Swarm cluster restarts this host's containers" && return; fi
+    warn "forcing a new Swarm cluster restarts this host's containers. Its databases stay down until etcd is back, so run phases 1 to 4 without a pause"
+  else
+    require_no_other_recovery_in_swarm
+    require_service_or_stack_file
+  fi
+}
+
+# Starts to count the Swarm's other managers in the background, for choose_swarm_action. The wait for a lost manager then
+# overlaps the wait for a lost etcd member, which shortens the outage.
+start_counting_managers() {
+  local DOCKER_INFO
+  { DOCKER_INFO=$(docker_once info --format '{{json .}}') && count_other_managers; } >"${SCRATCH}/managers" 2>/dev/null &
+  MANAGER_COUNT_PID="$!"
+}
+
+# Prints `keep` if the Swarm has a leader or elects one, or `force` if it needs --force-new-cluster. The argument is
+# the result of start_counting_managers, or empty if that has failed. A majority is counted again, because waiting for a
+# leader would be futile if a manager has gone down since.
+get_swarm_action() {
+  local counts="$1"
+  local reachable others leader
+  if [[ -z "${counts}" ]] || is_manager_majority "${counts% *}" "${counts#* }"; then counts=$(count_other_managers); fi
+  read -r reachable others <<<"${counts}"
+  if ((others == 0)); then
+    leader=$(probe_swarm_leader)
+    if [[ "${leader}" == 'elected' ]]; then echo keep; else echo force; fi
+  elif ! is_manager_majority "${reachable}" "${others}"; then
+    echo force
+  else
+    wait_for "${DEADLINE_SWARM}" "a Swarm leader, with ${reachable} of the ${others} other managers up" \
+      'restart Docker on each manager. Or stop Docker on the other managers, so that this script forces a new Swarm cluster here' elected probe_swarm_leader
+    echo keep
+  fi
+}
+
+# Succeeds if this machine is a Swarm manager that cannot reach enough other managers to form a majority.
+has_too_few_managers() {
+  local DOCKER_INFO counts
+  DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>/dev/null) || return 1 # require_swarm_leader reports that
+  is_true .Swarm.ControlAvailable <<<"${DOCKER_INFO}" || return 1
+  counts=$(count_other_managers) || abort
+  ! is_manager_majority "${counts% *}" "${counts#* }"
+}
+
+# Prints how many of the other managers are reachable, and how many there are. This tests their ports, because for half
+# a minute after losing quorum, Docker still answers as if it had a leader.
+count_other_managers() {
+  local listing reachable
+  local -a other_managers
+  # shellcheck disable=SC2016  # a jq variable
+  listing=$(get_docker_info '.Swarm | .NodeID as $own
+    | [.RemoteManagers[]? | select(.NodeID != $own).Addr] | join(" ")') || return
+  read -ra other_managers <<<"${listing}"
+  reachable=$(get_listening_endpoints 1.3 "${other_managers[@]}" | wc -l) || return # allows for one lost packet
+  echo "${reachable} ${#other_managers[@]}"
+}
+
+# Succeeds if this manager and the other reachable managers together are a majority of the Swarm's managers.
+is_manager_majority() {
+  local reachable="$1" others="$2"
+  ((2 * (reachable + 1) > others + 1))
+}
+
+# Checks that the Control Plane's Swarm service is fully deployed, or else that there is a stack file to deploy it from.
+require_service_or_stack_file() {
+  local existing
+  existing=$(get_service_names)
+  if has_recorded_step deploying || ! is_listed "${SERVICE}" "${existing}"; then
+    SWARM_ACTION='create'
+    # Rarely: this machine has no Swarm or no stack
+    require_usable_stack_file "the Swarm has no complete stack with service ${SERVICE}"
+  fi
+}
+
+# Prints the options that make "docker swarm init --force-new-cluster" keep the Swarm's network settings, on one line.
+list_force_new_cluster_options() {
+  local docker_root="$1"
+  local address interface
+  address=$(get_docker_info .Swarm.NodeAddr)
+  if [[ -z "${address}" ]]; then address=$(get_advertise_address); fi
+  interface=$(get_address_behind_nat "${address}")
+  {
+    jq_force_new_cluster_addresses -r --arg address "${address}" --arg interface "${interface}" \
+      "${docker_root}/swarm/docker-state.json"
+    get_swarm_setting '{dataPathPort, addressPools, subnetSize}' | jq_swarm_init_options -r # Docker keeps the rest
+  } | paste -sd ' '
+}
+
+# Prints the IP address for Docker to advertise, because Docker accepts no host name. This host's name may resolve only
+# to loopback, as on Debian. In that case, prints the local address from which this machine reaches a server.
+get_advertise_address() {
+  local address ip_addresses ip_address
+  for address in "${ADDRESS}" "${SERVER_ADDRESSES[@]}"; do
+    ip_addresses=$(get_ip_addresses "${address}")
+    for ip_address in ${ip_addresses}; do
+      if [[ "${ip_address}" == 127.* && "${ip_address}" != "${ADDRESS}" ]]; then continue; fi
+      if [[ "${address}" == "${ADDRESS}" ]]; then
+        echo "${ip_address}"
+      else
+        get_source_address "${ip_address}"
+      fi
+      return
+    done
+  done
+  die 78 "${ADDRESS} resolves to no routable address" 'correct /etc/hosts, then run this script again'
+}
+
+# Prints the local IP address that this machine uses to reach the given IP address.
+get_source_address() {
+  local ip_address="$1"
+  ip -o route get "${ip_address}" | sed -n 's/.* src \([^ ]*\).*/\1/p'
+}
+
+# == images.sh
+# Makes sure that container images are available, even without a registry or with pulls disabled. See no-registry.md.
+
+has_image() {
+  local image="$1"
+  is_successful '^1 .*(no such (image|object)|invalid reference)' retry_once docker_once image inspect "${image}"
+}
+
+# Prints the image of this host's latest Control Plane container, or nothing if there is no container. This also works
+# on a Swarm worker.
+probe_control_plane_image() {
+  local id
+  id=$(docker_once ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}") || return
+  if [[ -n "${id}" ]]; then docker_once inspect --format '{{.Config.Image}}' "${id}"; fi
+}
+
+# Prints a reference to a local copy of the given image, or nothing. Looks for the image's tag first. An untagged copy
+# is found by its digest, which comes from the Control Plane's last container or from the backup.
+find_local_image() {
+  local image="$1"
+  local own recorded candidate
+  if has_image "${image}"; then echo "${image}" && return; fi
+  own=$(retry_once probe_control_plane_image)
+  recorded=$(get_backup_metadata .image)
+  for candidate in ${own} ${recorded}; do
+    if ! has_image_tag "${candidate}" || ! is_one_of "${candidate%@*}" "${image}" "${image}:latest"; then continue; fi
+    if has_image "${candidate}"; then echo "${candidate}" && return; fi
+  done
+}
+
+# == settings.sh
+# Carries a Swarm's ports, address pool and other settings over to a new Swarm. Firewalls and routes depend on them.
+
+# Prints the Swarm's current settings, such as its ports and address pool, as JSON.
+get_swarm_settings() {
+  local docker_root state=''
+  docker_root=$(get_docker_info .DockerRootDir) || return
+  if [[ -r "${docker_root}/swarm/docker-state.json" ]]; then
+    state=$(jq -Rsc 'fromjson? | objects' "${docker_root}/swarm/docker-state.json") || return
+  fi
+  jq_swarm_settings -nc <<<"${DOCKER_INFO} ${state}"
+}
+
+# Sets SWARM_SETTINGS to the Swarm's ports, address pool and other settings. They are merged from four sources, and
+# later sources take precedence:
+#   1. this host's newest backup
+#   2. the backup that is being restored
+#   3. the settings that this recovery saved before leaving the old Swarm
+#   4. the running Docker
+load_swarm_settings() {
+  SWARM_SETTINGS=$(
+    {
+      get_archived_swarm_settings
+      get_backup_metadata .swarm
+      if [[ -e "${RUN_DIR:-${SCRATCH}}/swarm-settings" ]]; then cat -- "${RUN_DIR:-${SCRATCH}}/swarm-settings"; fi
+      get_swarm_settings
+    } | jq -sc add
+  )
+}
+
+# Prints the Swarm settings that are recorded in this host's newest backup archive, if there is one.
+get_archived_swarm_settings() {
+  local archive
+  is_file_system_responding "${DATA_DIR}/plan-recovery/snapshots" || return 0
+  archive=$(list_archives | sed -n 1p)
+  if [[ -z "${archive}" ]]; then return 0; fi
+  # A failure must not stop a recovery, which may need no backup at all.
+  with_timeout 5 tar -xOf "${archive}" --occurrence running.json | jq -c '.swarm | objects' \
+    || warn "could not read the Swarm's settings from ${archive}; continuing without them"
+}
+
+# Prints one value from SWARM_SETTINGS, selected by a jq filter.
+get_swarm_setting() {
+  local filter="$1"
+  jq -r "${filter} // empty" <<<"${SWARM_SETTINGS}"
+}
+
+# Prints an address from the saved Swarm settings, such as listenAddress. Prints nothing if this machine does not have
+# that address, because the settings may come from a lost machine or a former network.
+get_saved_address_if_local() {
+  local name="$1"
+  local address
+  address=$(get_swarm_setting ".${name}")
+  if is_ip_address "${address}" && [[ ! "${address}" =~ ^(0\.0\.0\.0|::)$ ]] && is_own_address "${address}"; then
+    echo "${address}"
+  fi
+}
+
+# Prints the options of "docker swarm init" for a new Swarm, one word per line.
+list_new_swarm_options() {
+  local address listen_address data_path_address port listen_port
+  address=$(get_saved_address_if_local advertiseAddress)
+  if [[ -z "${address}" ]]; then address=$(get_advertise_address); fi
+  listen_address=$(get_saved_address_if_local listenAddress)
+  if [[ -z "${listen_address}" ]]; then listen_address=$(get_address_behind_nat "${address}"); fi
+  data_path_address=$(get_saved_address_if_local dataPathAddress)
+  port=$(get_swarm_setting '.managerPort // 2377')
+  listen_port=$(get_swarm_setting ".listenPort // ${port}")
+
+  if ((port != listen_port)); then address=$(join_host_port "${address}" "${port}"); fi
+  printf '%s\n' --advertise-addr "${address}"
+  if [[ -n "${listen_address}" ]] || ((listen_port != 2377)); then
+    echo --listen-addr
+    join_host_port "${listen_address:-0.0.0.0}" "${listen_port}"
+  fi
+  if [[ -n "${data_path_address}" ]]; then printf '%s\n' --data-path-addr "${data_path_address}"; fi
+  jq_swarm_init_options -r <<<"${SWARM_SETTINGS}"
+}
+
+# If this machine is behind NAT, prints the local address that corresponds to the given public address. Docker must be
+# told to listen there, because it refuses to choose among several interfaces.
+get_address_behind_nat() {
+  local address="$1"
+  if is_own_address "${address}" && ! has_interface_with_address "${address}"; then get_source_address "${address}"; fi
+}
+
+join_host_port() {
+  local address="$1" port="$2"
+  if [[ "${address}" == *:* ]]; then echo "[${address}]:${port}"; else echo "${address}:${port}"; fi
+}
+
+# Tells the operator which options a new Swarm would be created with, and which settings it would lose.
+report_new_swarm_settings() {
+  local options lost
+  options=$(list_new_swarm_options)
+  info "A new Swarm would be created with: ${options//$'\n'/ }"
+  lost=$(get_swarm_setting '.notKept | values | join(", ")')
+  if [[ -n "${lost}" ]]; then warn "a new Swarm does not keep these settings, so set them again afterwards: ${lost}"; fi
+}
+
+# == stack-checks.sh
+
+# Exits unless this machine's host name meets the placement constraints of its service, as far as they are known.
+# Docker shows the constraints only while the Swarm has a leader, and checking after --force-new-cluster would prolong
+# the outage. So without a leader, this exits only if it finds both of these signs of a renamed machine:
+#   - The last container had a different host name. (An innocent cause is "hostname:" in the stack file.)
+#   - The stack file requires that former name. (An innocent cause is an outdated stack file.)
+require_unchanged_host_name() {
+  local service former current stack constraints
+  if ! is_one_of "${SWARM_ACTION}" keep force; then return 0; fi # a new Swarm pins the service to this node
+  if [[ "${SWARM_ACTION}" == 'keep' ]]; then
+    service=$(docker_retry service inspect "${SERVICE}")
+    require_placement_matches_host "${service}"
+    return
+  fi
+  former=$(get_latest_container | jq -r '.Config.Hostname // empty')
+  current=$(get_docker_info .Name)
+  if [[ "${former:-${current}}" == "${current}" ]]; then return 0; fi
+  if [[ ! -s "${STACK_PATH}" ]]; then
+    warn "the container of ${SERVICE} had the host name ${former}, and this machine has ${current}. That is harmless if the stack file sets hostname:. But if the service has the constraint node.hostname==${former}, phase 1 will stop after forcing a new Swarm cluster. You must then change that constraint"
+    return
+  fi
+  stack=$(read_stack_file "${STACK_PATH}")
+  constraints=$(get_stack_values "${stack}" "/services/${STACK_SERVICE}/deploy/placement/constraints")
+  if is_listed "node.hostname==${former}" "${constraints// /}"; then require_hostname_constraints_met "${constraints}"; fi
+}
+
+# == stack-reader.sh
+# Reads stack files with awk, because hosts have no YAML tool and Docker 20.10 has no "stack config". The parser may
+# miss values in unusual YAML. That never blocks a recovery, because only the values that it finds are checked.
+
+# Flattens a stack file into one line per value: a path such as /services/host-1/image, a tab, and the value. All items
+# of a list have the same path. YAML aliases are resolved, and each variable is replaced with its default.
+read_stack_file() {
+  local file="$1"
+  awk '
+    function get_path(   level, path) {
+      for (level = 1; level <= depth; level++) if (keys[level] != "<<") path = path "/" keys[level]
+      return path
+    }
+    function take(size,   token) { token = substr(rest, 1, size); rest = substr(rest, size + 1); return token }
+    function add(path, value, merged_key) { paths[++count] = path; values[count] = value; merged[count] = merged_key }
+    function is_overridden(entry) { return merged[entry] in explicit }
+    function add_alias(anchor,   last, entry, tail, parts) {
+      last = count
+      for (entry = 1; entry <= last; entry++) {
+        if (index(paths[entry] "/", anchor "/") != 1 || is_overridden(entry)) continue
+        tail = substr(paths[entry], length(anchor) + 1)
+        split(tail, parts, "/")
+        add(get_path() tail, values[entry], keys[depth] == "<<" ? get_path() "/" parts[2] : "-")
+      }
+    }
+    function add_key(key) {
+      while (!flow && depth && columns[depth] >= column) depth--
+      keys[++depth] = key; columns[depth] = column; explicit[get_path()]
+    }
+    function take_scalar(   text) {
+      if (match(rest, /^"([^"\\]|\\.)*"/)) { text = take(RLENGTH); gsub(/\\"/, "\"", text) }
+      else if (match(rest, /^\047([^\047]|\047\047)*\047/)) { text = take(RLENGTH); gsub(/\047\047/, "\047", text) }
+      else {
+        match(rest " ", flow ? "[],}]|:[ \t]|[ \t]#| $" : ":[ \t]|[ \t]#| $")
+        text = take(RSTART > 1 ? RSTART - 1 : 1)
+        sub(/[ \t]+$/, "", text)
+        return text
+      }
+      return substr(text, 2, length(text) - 2)
+    }
+    function interpolate(text,   result, found) {
+      while (match(text, /\$\$|\$\{[A-Za-z0-9_]+:?[-+][^}]*\}/)) {
+        found = substr(text, RSTART + 1, RLENGTH - 1)
+        result = result substr(text, 1, RSTART - 1)
+        text = substr(text, RSTART + RLENGTH)
+        if (found == "$") result = result found
+        else if (sub(/^\{[A-Za-z0-9_]+:?-/, "", found)) result = result substr(found, 1, length(found) - 1)
+      }
+      return result text
+    }
+
+    { sub(/\r$/, ""); rest = $0 }
+    /^(---|[ \t]*$)/ || (text_column && match($0, /[^ ]/) > text_column) { next }
+    {
+      text_column = 0
+      while (match(rest, /[^ \t]/)) {
+        take(RSTART - 1)
+        column = length($0) - length(rest) + 1
+        if (rest ~ /^#/) next
+        if (!flow && rest ~ /^[|>]/) { text_column = columns[depth]; next }
+        if (!flow && rest ~ /^-( |$)/) { take(1); while (depth && columns[depth] > column) depth-- }
+        else if (rest ~ /^[[{]/) { take(1); flow_depths[++flow] = depth }
+        else if (flow && rest ~ /^[]},]/) { depth = flow_depths[flow]; if (take(1) != ",") flow-- }
+        else if (match(rest, /^&[^ \t]+/)) anchors[substr(take(RLENGTH), 2)] = get_path()
+        else if (match(rest, /^\*[^] \t,}]+/)) add_alias(anchors[substr(take(RLENGTH), 2)])
+        else {
+          scalar = take_scalar()
+          if (sub(/^ *:/, "", rest)) add_key(scalar); else add(get_path(), interpolate(scalar), "-")
+        }
+      }
+    }
+    END { for (entry = 1; entry <= count; entry++) if (!is_overridden(entry)) print paths[entry] "\t" values[entry] }
+  ' "${file}"
+}
+
+# Succeeds if a stack file uses an environment variable that has no default.
+has_stack_variables() {
+  local file="$1"
+  has_match -E '^([^#$]|[$][$]|[$]\{\w+:?[-+])*[$](\{\w+(\}|:?[?])|[A-Za-z_])' -- "${file}"
+}
+
+# Prints each value of a parsed stack file whose path matches an extended regular expression. A path looks like
+# /services/host-1/image.
+get_stack_values() {
+  local stack="$1" pattern="$2"
+  awk -F '\t' -v pattern="^${pattern}\$" '$1 ~ pattern { print $2 }' <<<"${stack}"
+}
+
+# Prints the image of a service, by default this host's.
+get_stack_image() {
+  local stack="$1" service="${2:-${SERVICE}}"
+  get_stack_values "${stack}" "/services/${service#"${STACK}_"}/image" | tail -n 1
+}
+
+# Converts each path on standard input to an absolute path. Relative paths start at the directory of the deployed stack
+# file.
+resolve_stack_paths() {
+  local path
+  while IFS= read -r path; do
+    if [[ "${path}" != /* ]]; then path="${STACK_PATH%/*}/${path}"; fi
+    realpath --canonicalize-missing --no-symlinks -- "${path}"
+  done
+}
+
+# Prints the env files, secrets and configs that a stack file refers to. "docker stack deploy" needs them all.
+list_files_needed_by_stack() {
+  local stack="$1"
+  get_stack_values "${stack}" '/(services/[^/]+/env_file|(secrets|configs)/[^/]+/file)' | resolve_stack_paths | sort -u
+}
+
+# Prints the paths on the host that this host's service mounts. Named volumes are left out.
+list_stack_mounts() {
+  local stack="$1"
+  {
+    get_stack_values "${stack}" "/services/${STACK_SERVICE}/volumes" | sed -n 's/:.*//p'
+    get_stack_values "${stack}" "/services/${STACK_SERVICE}/volumes/source"
+  } | sed -n '/^[./]/p' | resolve_stack_paths
+}
+
+# Prints KIND NAME for each secret, config and network that a service uses, but that the stack does not create.
+list_stack_external_resources() {
+  local stack="$1"
+  awk -F '\t' '
+    { split($1, key, "/"); object = key[2] " " key[3] }
+    key[2] == "services" { used[key[4] " " $2]; used[key[4] " " key[5]] }
+    key[2] !~ /^(secrets|configs|networks)$/ { next }
+    key[4] == "external" && $2 != "false" { external[object] = key[3] }
+    key[4] == "name" || key[5] == "name" { names[object] = $2 }
+    END {
+      for (object in external) {
+        name = (object in names) ? names[object] : external[object]
+        if (object in used) print substr(object, 1, index(object, " ") - 2), name
+      }
+    }' <<<"${stack}" | sed -E '/^network (host|bridge|none)$/d' | sort
+}
+
+# Prints NAME=VALUE for the variables of this host's service. If a name appears twice, the later value applies.
+list_stack_environment() {
+  local stack="$1"
+  local paths path file
+  paths=$(get_stack_values "${stack}" "/services/${STACK_SERVICE}/env_file" | resolve_stack_paths)
+  while IFS= read -r path; do
+    if [[ -n "${path}" ]] && file=$(find_file_locally_or_in_backup "${path}"); then awk '{ sub(/\r$/, "") } /^[^#]+=/' "${file}"; fi
+  done <<<"${paths}"
+  awk -F '\t' -v path="/services/${STACK_SERVICE}/environment" '
+    $1 == path { print $2 }
+    index($1, path "/") == 1 { print substr($1, length(path) + 2) "=" $2 }' <<<"${stack}"
+}
+
+# == stack.sh
+
+# Sets STACK_SOURCE to the path of a Docker stack file. Looks on this machine first, then in the backup that is being
+# restored, and then in the local backups, newest first.
+locate_stack_file() {
+  local file="$1"
+  local backups backup
+  for STACK_SOURCE in "${file}" "${SCRATCH}/backup/stack.yaml"; do
+    if [[ -s "${STACK_SOURCE}" ]]; then return; fi
+  done
+  backups=$(list_backup_files)
+  while IFS= read -r backup; do
+    if [[ "${backup}" == *.tar ]] && is_tar_archive_readable tar --list -f "${backup}" --occurrence stack.yaml; then
+      if [[ ! -d "${SCRATCH}/latest" ]]; then open_backup "${backup}" "${SCRATCH}/latest"; fi
+      STACK_SOURCE="${SCRATCH}/latest/stack.yaml"
+      if ! has_archive_files; then use_archive_files "${SCRATCH}/latest"; fi
+      return
+    fi
+  done <<<"${backups}"
+}
+
+# Prints a stack file, and adds a `version` line if there is none, because Docker 20.10 requires one.
+add_stack_version() {
+  local file="$1"
+  cat -- "${file}"
+  if ! has_match -E '^(version| *\{? *"version") *:' -- "${file}"; then printf '\nversion: "3.8"\n'; fi
+}
+
+# == force-new-cluster-addresses.jq
+
+# Prints the options that make "docker swarm init --force-new-cluster" keep the addresses of this Swarm node,
+# one word per line. The input is docker-state.json. If that file has no address to advertise, $address is
+# used. If $interface is set, it replaces the listen address 0.0.0.0.
+jq_force_new_cluster_addresses() {
+  jq '
+    if $interface == "" then . else .ListenAddr |= (. // "0.0.0.0:2377" | sub("^0\\.0\\.0\\.0"; $interface)) end
+    | with_entries(select(.value | IN("", "0.0.0.0:2377") | not))
+    | {
+      "--advertise-addr": (.AdvertiseAddr // .LocalAddr // $address),
+      "--listen-addr": .ListenAddr,
+      "--data-path-addr": .DataPathAddr
+    }
+    | to_entries[] | select(.value) | .key, .value' "$@"
+}
+
+# == swarm-init-options.jq
+
+# Converts the settings of a Swarm to options for "docker swarm init", one word per line. Only cluster-wide
+# settings are included, and only if they differ from the default.
+jq_swarm_init_options() {
+  jq '
+    def option($name; $default): values | select(. != $default) | $name, .;
+    def format_nanoseconds: values | "\(. / 1e6 | floor)ms";
+
+    (.dataPathPort | option("--data-path-port"; 4789)),
+    (select(.addressPools[0] and (.addressPools != ["10.0.0.0/8"] or (.subnetSize // 24) != 24))
+      | (.addressPools[] | "--default-addr-pool", .), "--default-addr-pool-mask-length", .subnetSize // 24),
+    (.taskHistoryLimit | option("--task-history-limit"; 5)),
+    (.heartbeat | format_nanoseconds | option("--dispatcher-heartbeat"; "5000ms")),
+    (.certificateExpiry | format_nanoseconds | option("--cert-expiry"; "7776000000ms")),
+    (.snapshotInterval | option("--snapshot-interval"; 10000)),
+    (.maxSnapshots | option("--max-snapshots"; 0))' "$@"
+}
+
+# == swarm-settings.jq
+
+# Prints the settings of the Swarm, such as its ports and address pool. The inputs are "docker info" and the
+# local docker-state.json, because each can be incomplete. "docker info" has the cluster-wide settings only on
+# a manager with a leader. docker-state.json has some of them only on the node that created the Swarm.
+jq_swarm_settings() {
+  jq '
+    # Splits ADDRESS:PORT into an object.
+    def endpoint: strings | capture("^\\[?(?<address>.*?)\\]?:(?<port>[0-9]+)$") | .port |= tonumber;
+
+    input.Swarm as $swarm | (first(inputs) // {}) as $node | $swarm.Cluster as $cluster
+    | ([$swarm.RemoteManagers[]?] | sort_by(.NodeID != $swarm.NodeID)[0].Addr | endpoint // {}) as $manager
+    | ($node.ListenAddr | endpoint // {}) as $listen
+    | {
+      managerPort: $manager.port,
+      listenAddress: $listen.address,
+      listenPort: $listen.port,
+      advertiseAddress: $swarm.NodeAddr,
+      dataPathAddress: $node.DataPathAddr,
+      dataPathPort: ($cluster.DataPathPort // $node.DataPathPort),
+      addressPools: ($cluster.DefaultAddrPool // $node.DefaultAddressPool),
+      subnetSize: ($cluster.SubnetSize // $node.SubnetSize),
+      taskHistoryLimit: $cluster.Spec.Orchestration.TaskHistoryRetentionLimit,
+      heartbeat: $cluster.Spec.Dispatcher.HeartbeatPeriod,
+      certificateExpiry: $cluster.Spec.CAConfig.NodeCertExpiry,
+      snapshotInterval: $cluster.Spec.Raft.SnapshotInterval,
+      maxSnapshots: $cluster.Spec.Raft.KeepOldSnapshots,
+      notKept: (($cluster.Spec | values | [(select(.EncryptionConfig.AutoLockManagers) | "autolock"),
+        (.CAConfig.ExternalCAs[0] | values | "external CA"), (.TaskDefaults.LogDriver | values | "default log driver")]) // null)
+    }
+    | del(.dataPathPort, .subnetSize | select(. == 0)) | del(.[] | select(. == null or . == ""))' "$@"
+}
+
+# ==== 9. Restore ======================================================================================================
+
+# == backups.sh
+
+# Exits because this host's etcd data cannot be used, and suggests the best backup to restore instead. `file_revision`
+# is the revision of etcd's database file (member/snap/db), if that file is intact.
+die_offering_backups() {
+  local problem="$1" backups="$2" file_revision="$3"
+  local revision created path age best='' database="${DATA_DIR}/etcd/member/snap/db"
+  # Suggest etcd's database file, unless a backup is newer. The file is usually the newest, because it lacks only the
+  # last few changes, which are in etcd's write-ahead log.
+  if [[ -n "${file_revision}" ]]; then
+    info "Database file: revision ${file_revision}, intact: ${database}"
+    revision="${backups%%$'\t'*}"
+    if [[ ! "${revision}" =~ ^[0-9]+$ ]] || ((file_revision >= revision)); then best="${database}"; fi
+  fi
+  while IFS=$'\t' read -r revision created path; do
+    if [[ -z "${path}" ]]; then continue; fi
+    age=$(format_time_since "${created}")
+    info "Backup: revision ${revision}, age ${age}: ${path}"
+    if [[ -z "${best}" ]]; then best="${path}"; fi
+  done <<<"${backups}"
+  if [[ -n "${BACKUP_FILE:-}" ]]; then
+    info "Backup: revision ${BACKUP_REVISION}, from the inventory: ${BACKUP_FILE}"
+  fi
+  info 'If another server has intact data, recover there instead: a backup loses every change made since it was taken'
+  exit_to_prompt_for_option "A backup is needed: ${problem}" --from "${best}"
+  printf -v best '%q' "${best:-FILE}"
+  die 78 "${problem}" "restore a backup: bash recover.sh --from ${best}"
+}
+
+# == source.sh
+
+# Exits unless there is etcd data or a backup to restore, the inventory's backup matches any checksum given for it, and
+# --from agrees with any data that phase 2 has already restored.
+# The arguments come from the inventory. Sets BACKUP_FILE and CREDENTIALS_DIR, and sets SOURCE to what is restored:
+#   local      this host's etcd/, or BACKUP_FILE if there is one and it is newer
+#   backup     BACKUP_FILE
+#   restored   nothing, because phase 2 has already put a snapshot in place
+select_restore_source() {
+  local planned_source="$1" planned_file="$2" planned_sha256="$3"
+  SOURCE='local' BACKUP_FILE='' BACKUP_VOTERS='' CREDENTIALS_DIR="${DATA_DIR}"
+  if is_original_etcd_moved_aside; then
+    SOURCE='restored'
+    require_unchanged_restore_source
+    require_control_plane_still_stopped
+  elif is_own_data_requested; then
+    SOURCE='local'
+  elif [[ -n "${OPTIONS[--from]:-}" ]]; then
+    SOURCE='backup' BACKUP_FILE="${OPTIONS[--from]}"
+  elif has_recovery_file id && ! is_one_of "$(<"${RUN_DIR}/source")" "${DATA_DIR}/etcd" "${planned_file}"; then
+    SOURCE='backup' BACKUP_FILE=$(<"${RUN_DIR}/source") # the --from of an earlier attempt
+  elif [[ -n "${planned_file}" && "${planned_source}" == 'local' ]] && ! is_file_system_responding "${planned_file}"; then
+    warn "${planned_file} is ignored, because its file system does not respond"
+  elif [[ -n "${planned_file}" ]] && ! has_earlier_recovery_started_cluster; then
+    SOURCE="${planned_source}" BACKUP_FILE="${planned_file}"
+    require_matching_file_checksum "${planned_file}" "${planned_sha256}"
+  elif ! has_generated_config .; then
+    require_no_other_etcd_running
+    die_listing_available_backups "${DATA_DIR} contains no Control Plane data"
+  fi
+  # Rarely: a backup is restored
+  if [[ -n "${BACKUP_FILE}" ]]; then load_backup; fi
+}
+
+# Succeeds if an earlier recovery with this bundle has started the Control Plane and was not rolled back. The snapshot
+# that the inventory names is then older than this host's data, and is no longer used.
+has_earlier_recovery_started_cluster() {
+  local RUN_DIR
+  for RUN_DIR in "plan-recovery/${PLAN}"-*; do
+    if has_recovery_file undone || has_recorded_step undo || has_recorded_step quorum-intact; then continue; fi
+    if has_started_restored_cluster; then return 0; fi
+  done
+  return 1
+}
+
+# Verifies BACKUP_FILE and sets BACKUP_REVISION and BACKUP_VOTERS. If the backup is an archive of this host, its
+# credentials are used too, because they are certain to match its snapshot.
+load_backup() {
+  local directory="${SCRATCH}/backup"
+  local summary backup_host backup_ca own_ca
+  require_etcd_tools 'etcdutl'
+  mkdir -- "${directory}"
+  open_backup "${BACKUP_FILE}" "${directory}"
+  summary=$(jq -r '"\(.revision) \(.ca) \(.host // "")"' "${directory}/manifest.json")
+  read -r BACKUP_REVISION backup_ca backup_host <<<"${summary}"
+  BACKUP_VOTERS=$(jq -r '.voters[]?' "${directory}/manifest.json")
+
+  if is_certificate certificates/ca.crt; then
+    own_ca=$(get_ca_fingerprint certificates/ca.crt)
+    if [[ "${own_ca}" != "${backup_ca}" ]]; then die_of_backup_ca_mismatch; fi
+  fi
+  if [[ "${SOURCE}" == 'backup' && "${backup_host}" == "${HOST}" ]]; then
+    CREDENTIALS_DIR="${directory}"
+    use_archive_files "${directory}"
+  elif ! has_generated_config .; then
+    die 78 "neither this machine nor ${BACKUP_FILE} has ${HOST}'s credentials" \
+      "use a backup archive of ${HOST}${backup_host:+, or restore this backup as ${backup_host}}"
+  fi
+}
+
+# Exits with the error that the backup and this machine have different CAs. This can happen even with the right backup:
+# installing the Control Plane on a new machine initializes an empty cluster, which has a CA of its own.
+die_of_backup_ca_mismatch() {
+  local stop_command
+  stop_command=$(get_stop_command)
+  die 78 "${BACKUP_FILE} and ${DATA_DIR}/certificates belong to different clusters" \
+    "use a backup of this cluster. The exception is a new machine on which an empty cluster was initialized. In that case, stop that cluster (${stop_command}), and set it aside, as root: mkdir ${DATA_DIR@Q}/initialized && mv ${DATA_DIR@Q}/{etcd,certificates,generated.config.json,initialized}"
+}
+
+# Prints the revision of this host's data, whether or not its etcd is running. Prints nothing if the revision cannot be
+# read, for example because the data is damaged.
+get_own_revision() {
+  if [[ "${REVISION_OF["${HOST}"]}" == 'unknown' ]]; then echo "${FILE_REVISION}"; else echo "${REVISION_OF["${HOST}"]}"; fi
+}
+
+# Succeeds if --from names this host's etcd directory. That is how the operator chooses this host's data over a backup.
+is_own_data_requested() {
+  local path
+  if [[ -z "${OPTIONS[--from]:-}" ]]; then return 1; fi
+  path=$(realpath --canonicalize-missing --no-symlinks -- "${OPTIONS[--from]}") || abort
+  [[ "${path}" == "${DATA_DIR}/etcd" ]]
+}
+
+# Like list_backups, but highest revision first. Dates can mislead, because copying an old snapshot renews its date.
+list_backups_by_revision() { list_backups | sort -s -k 1,1nr; }
+
+# Exits because this host's etcd data cannot be used, and lists what could be restored instead.
+# Rarely: this host's data cannot be used
+die_listing_available_backups() {
+  local problem="$1"
+  local backups file_revision
+  backups=$(list_backups_by_revision)
+  file_revision=$(get_intact_database_revision)
+  die_offering_backups "${problem}" "${backups}" "${file_revision}"
+}
+
+# Exits unless there is room for the snapshot and the restored data, which can be far larger than a compressed backup.
+require_room_to_restore() {
+  local file_size snapshot_size
+  file_size=$(get_file_size "${BACKUP_FILE}")
+  snapshot_size=$(jq '.size // 0' "${SCRATCH}/backup/manifest.json")
+  require_free_space "${BACKUP_FILE}" "$((snapshot_size > file_size ? 2 * snapshot_size / file_size + 1 : 2))"
+}
+
+# Prints the revision of etcd's database file on this host. Prints nothing if the file is in use or damaged, or belongs
+# to another cluster.
+get_intact_database_revision() {
+  local database='etcd/member/snap/db' fingerprint facts
+  if [[ ! -f "${database}" || ! -s "${database}" ]] || is_file_locked "${database}"; then return 0; fi
+  if ! is_certificate certificates/ca.crt; then return 0; fi
+  fingerprint=$(get_ca_fingerprint certificates/ca.crt)
+  facts=$(get_snapshot_metadata "${database}")
+  jq --arg ca "${fingerprint}" 'select(.ca == $ca).revision' <<<"${facts}"
+}
+
+is_file_locked() {
+  local file="$1"
+  flock --shared --nonblock --conflict-exit-code 3 "${file}" true && return 1
+  has_exit_status 3 || abort
+}
+
+# ==== 10. Databases ===================================================================================================
+
+# == records.sh
+
+die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD:-}}" 'run this script again in a minute'; }
+
+# Prints the databases' state in etcd as one JSON object (see jq_decode_records), or exits. It has the recovery's keys,
+# Patroni's keys and the Control Plane's instances, all at one revision. Arguments are further key prefixes to read.
+# The first attempt assumes that the Control Plane's keys begin with KEY_ROOT, which is usually empty. Their real prefix
+# is looked up only if that attempt fails, because the lookup costs another etcd login.
+# shellcheck disable=SC2120  # most callers need no further prefix
+read_etcd_database_state() {
+  local records root
+  if ! records=$(read_etcd_state_under_key_root "${KEY_ROOT:-}" "$@" 2>/dev/null); then
+    root=$(retry_once get_etcd_key_prefix) || die_etcd_unreadable
+    records=$(read_etcd_state_under_key_root "${root}" "$@") || die_etcd_unreadable
+  fi
+  printf '%s\n' "${records}"
+}
+
+# == decode-records.jq
+
+# Turns the raw etcd keys that read_etcd_database_state has fetched into one JSON object. The object has Patroni's keys,
+# the instances, and a field for each folder of keys below plan-recovery/.
+# The first input is etcd's response. Each further input maps a gzipped value in that response to its contents.
+# Prints nothing if $root is not the Control Plane's key prefix.
+jq_decode_records() {
+  jq '
+    [input.responses[].Response[].kvs[]?] as $entries | ([inputs] | add) as $contents
+    | $entries | map({key: (.key | @base64d), value: (.value // "" | $contents[.] // (@base64d | (fromjson? // .)))})
+    | def below($prefix): map(select(.key | startswith($prefix)) | .key |= ltrimstr($prefix)) | from_entries;
+      select(below("\($root)/hosts/") != {})
+    | {recovery: (from_entries["plan-recovery"] // ""), incident: (from_entries["plan-recovery/incident"] // ""),
+      patroni: below("/patroni/"), resources: below("\($root)/resource_state/"),
+      instances: [below("\($root)/instances/")[] | {id: .instance_id, host: .host_id, database: .database_id,
+        scope: "\(.database_id):\(.node_name)", created_at}]}
+      + ([("accepted baselines cleared holds losses promotions quarantine removed repairs restore retired schemas",
+          "set-up timelines verdicts warnings" | . / " ")[]
+        as $folder | {($folder): below("plan-recovery/\($folder)/")}] | add)
+    # Keep a quarantine only if the `created_at` saved with it matches the instance'\''s. An instance that was
+    # removed and added again has the same id, but must not inherit the old quarantine.
+    | .quarantine as $records | .quarantine = [.instances[] | ($records[.id] | values) as $record
+      | select($record.created_at == .created_at) | . + $record]' "$@"
+}
+
+# ==== 20. Questions for the operator ==================================================================================
+# On a terminal, recover.sh asks the operator for the facts that it cannot observe. Each answer sets a command-line
+# option, so the scripts behave exactly as if that option had been typed. Each run asks again.
+
+# == format-effects.jq
+
+# Formats the effects of a script as a table for the confirmation prompt. Each input line has a subject
+# (such as a host or a database node), the kind of effect, and its description. A table of more than 14 rows
+# is shortened by merging rows with the same description. $all turns that off.
+jq_format_effects() {
+  jq '
+    def in_order_by(key): to_entries | group_by(.value | key) | sort_by(.[0].key) | map(map(.value));
+    # Joins a list of names for one table row, and shortens a list of more than eight. The line "Cannot be undone" names
+    # everything that is destroyed, however long that list is.
+    def abridge: if length == 1 then first
+      elif length > 8 then "each of \(.[:2] | join(", ")) and \(length - 2) more" else "each of \(join(", "))" end;
+
+    [inputs | capture("^(?<subject>[^ ]+) [^ ]+ (?<outcome>.*)")] | in_order_by(.) | map(first) | [in_order_by(.subject)[][]]
+    | if $all or length <= 14 then .
+      else in_order_by(.outcome) | map({subject: (map(.subject) | abridge), outcome: .[0].outcome}) end
+    | ([0, (.[].subject | length | select(. <= 24))] | max) as $width
+    | .[] | "  \(.subject)\(" " * ([$width - (.subject | length), 0] | max + 2))\(.outcome)"' "$@"
+}
+
+# ==== 21. The restore plan ============================================================================================
+
+# == facts.sh
+# Collects the facts about the cluster from which the restore plan is derived. Most come from the preflight checks.
+
+# Prints, as JSON, the facts from which the restore plan is computed. `invalidate_tokens` says whether phase 3 revokes
+# old etcd auth tokens: never, always or if-needed. Further arguments are JSON objects with the orchestrator's facts.
+describe_restore_plan_facts() {
+  local invalidate_tokens="$1" extras=("${@:2}")
+  local hosts uptime now progress addresses options decisions backup earlier databases
+  local digest='' is_new='true' leader_seen=''
+  hosts=$(describe_hosts)
+  uptime=$(get_uptime)
+  progress=$(describe_recovery_progress)
+  addresses=$(format_new_addresses)
+  # Take a checksum of etcd's files, so that a later change of the data can be detected. If etcd is running, its
+  # revision serves that purpose instead, because a running etcd may rewrite its files without changing any key.
+  if [[ "${OWN_STATE}" != 'running' ]]; then digest=$(get_data_digest etcd); fi
+  options=$(list_options_affecting_plan)
+  decisions=$(get_lost_host_decisions)
+  backup=$(describe_backup)
+  earlier=$(describe_earlier_attempt)
+  databases=$(describe_nodes_in_restore_data)
+  now=$(date +%s)
+  if has_generated_config . && ! has_recorded_step new-machine; then is_new='false'; fi
+  if [[ -e plan-recovery/leader-seen ]]; then leader_seen=$(<plan-recovery/leader-seen); fi
+  printf '%s\n' "${backup}" "${earlier}" "${databases}" "${extras[@]}" | jq_collect_facts -sc \
+    --arg host "${HOST}" --arg bundle "${PLAN}" --arg recovery "${RUN_DIR##*/}" --arg progress "${progress}" \
+    --arg boot "$(</proc/sys/kernel/random/boot_id)" --argjson uptime "${uptime}" --argjson time "${now}" \
+    --arg hosts "${hosts}" --arg addresses "${addresses}" --arg destroyed "${DESTROYED_HOSTS}" \
+    --arg source "${SOURCE}" --arg digest "${digest%% *}" --arg file_revision "${FILE_REVISION}" \
+    --arg backups "${LOCAL_BACKUPS}" --argjson is_new "${is_new}" --arg leader_seen "${leader_seen}" \
+    --arg options "${options}" --arg decisions "${decisions}" --arg invalidate_tokens "${invalidate_tokens}"
+}
+
+# Prints STATE [NAME]: the state of the recovery in RUN_DIR, and the name of this host's most recent recovery, if any.
+describe_recovery_progress() {
+  local current state
+  current=$(get_current_recovery_dir plan-recovery)
+  state=$(get_recovery_state "${RUN_DIR}")
+  echo "${state}${current:+ ${current##*/}}"
+}
+
+# Prints a line for each host: `client NAME STATE`, or `server NAME STATE REVISION VOTERS HAS_LEADER [FLAG...]`. A
+# server's values describe its etcd. The flags are:
+#   stopped   the server is up, but an earlier attempt at this recovery has stopped its Control Plane
+#   moving    the server got a new address in this run, so its old machine may still be running at the former address
+#   moved     the server is this host, and its certificates and configuration may still have an old address
+describe_hosts() {
+  local host state marks service_state
+  for host in "${SERVERS[@]}"; do
+    state="${STATE_OF["${host}"]}" marks='' service_state=''
+    if [[ "${host}" == "${HOST}" ]]; then
+      state="${OWN_STATE}"
+      if has_own_address_changed; then marks+=' moved'; fi
+    elif [[ "${state}" == 'unreachable' ]] && has_recovery_file id; then
+      service_state=$(probe_remote_control_plane "${host}")
+    fi
+    if [[ "${service_state}" == 'stopped' ]]; then marks+=' stopped'; fi
+    if has_moved "${host}" && ! is_listed "${host}" "${SAVED_ADDRESS_CHANGES}"; then marks+=' moving'; fi
+    echo "server ${host} ${state} ${REVISION_OF["${host}"]} ${VOTERS_OF["${host}"]} ${HAS_LEADER_OF["${host}"]}${marks}"
+  done
+  query_each_in_parallel "${CLIENTS[*]}" describe_client_host_state | sed 's/^/client /'
+}
+
+# Prints a client host and its state: `running` if its Control Plane accepts connections, `stopped` if only its machine
+# answers, or `silent`.
+describe_client_host_state() {
+  local host="$1"
+  local port
+  local -A state_of=([open]=running [refused]=stopped [silent]=silent)
+  port=$(probe_port "${API_URL_OF["${host}"]}" 1.3) || return
+  echo "${host} ${state_of["${port}"]}"
+}
+
+# Prints FLAG VALUE for each option of this run that affects the restore plan.
+list_options_affecting_plan() {
+  local flag
+  for flag in "${PLAN_FLAGS[@]}"; do
+    if [[ -n "${OPTIONS["${flag}"]:-}" ]]; then printf '%s %s\n' "${flag}" "${OPTIONS["${flag}"]}"; fi
+  done
+}
+
+# Prints the operator's decisions about lost hosts, as HOST=replace or HOST=retire. Includes earlier runs of this
+# recovery.
+get_lost_host_decisions() {
+  load_lost_host_decisions ''
+  add_lost_hosts_from_options
+  format_lost_host_decisions
+}
+
+# Prints the facts about the backup to restore, as JSON, or nothing if no backup is used.
+describe_backup() {
+  local digest has_credentials='false'
+  if [[ -z "${BACKUP_FILE}" ]]; then return 0; fi
+  digest=$(sha256_of_stdin <"${SCRATCH}/backup/manifest.json")
+  if [[ "${CREDENTIALS_DIR}" != "${DATA_DIR}" ]]; then has_credentials='true'; fi
+  jq -c --arg file "${BACKUP_FILE}" --arg digest "${digest}" --argjson hasCredentials "${has_credentials}" \
+    '{backup: {$file, $digest, revision, created, member, voters: (.voters // []), $hasCredentials}}' \
+    "${SCRATCH}/backup/manifest.json"
+}
+
+# If phase 1 of this recovery has run before, prints what that run decided and restored, as JSON. Reads that run's
+# restore plan, and also its marker files, which earlier releases of plan wrote instead.
+describe_earlier_attempt() {
+  local plan source='' revision='' current='' markers=''
+  if [[ ! -d "${RUN_DIR}" ]]; then return 0; fi
+  plan=$(get_restore_plan_field '{promotion, steps}')
+  if [[ "${SOURCE}" == 'restored' ]]; then source=$(<"${RUN_DIR}/source") revision=$(<"${RUN_DIR}/revision"); fi
+  if has_recovery_file current; then current=$(<"${RUN_DIR}/current"); fi
+  if has_recovery_file hold-promotions; then markers+=' hold-promotions'; fi
+  if has_recovery_file old-logins; then markers+=' old-logins'; fi
+  jq_describe_earlier_attempt -nc --argjson plan "${plan:-null}" --arg source "${source}" --arg revision "${revision}" \
+    --arg current "${current}" --arg markers "${markers}"
+}
+
+# Prints the database nodes that are recorded in the etcd data to be restored, as JSON. The value is null if that data
+# cannot be read. With --skip-forecast, prints nothing.
+describe_nodes_in_restore_data() {
+  local file='etcd/member/snap/db' own_revision state
+  if [[ -n "${OPTIONS['--skip-forecast']:-}" ]]; then return 0; fi
+  own_revision=$(get_own_revision)
+  if [[ "${SOURCE}" == 'restored' ]]; then
+    file="${RUN_DIR}/snapshot.db"
+  elif [[ "${SOURCE}" == 'backup' ]] || ((${BACKUP_REVISION:-0} > ${own_revision:-0})); then
+    file="${BACKUP_FILE}"
+  fi
+  state=$(read_nodes_from_etcd_data "${file}" 2>/dev/null 3>&2) || state='null'
+  echo "{\"databases\": ${state}}"
+}
+
+# Prints the database nodes in the etcd data to be restored, and the time of this host's last heartbeat. Reads a copy in
+# memory through a temporary etcd, because the real etcd rejects every login without quorum. Fails if the data exceeds
+# 256 MB or the free memory. The result only predicts the recovery's effects, so it is not worth a long wait.
+read_nodes_from_etcd_data() (
+  local file="$1"
+  local copy="${SCRATCH}/preview" copies=1 size free written_at
+  size=$(get_file_size "${file}") || return
+  if [[ "${file}" == "${BACKUP_FILE}" ]]; then
+    size=$(jq ".size // ${size}" "${SCRATCH}/backup/manifest.json") || return
+    copies=2 # the snapshot has to be extracted from the backup first
+  fi
+  free=$(get_free_space "${SCRATCH}") || return
+  # Besides the data, etcd reserves 128 MB for its write-ahead log.
+  if ((size > 256 * 1024 * 1024 || free < copies * size / 1024 + 160 * 1024)); then return 1; fi
+  if [[ "${file}" == "${BACKUP_FILE}" ]]; then
+    file="${copy}.db"
+    extract_snapshot "${BACKUP_FILE}" "${SCRATCH}/backup" "${copy}.db" || return
+  fi
+  trap stop_temporary_etcd EXIT
+  IS_SNAPSHOT_VERIFIED='yes' restore_snapshot "${file}" "${copy}" || return
+  start_temporary_etcd "${copy}.log" "${copy}" "${LOOPBACK_ETCD}" "${LOOPBACK_ETCD}" || return
+  load_etcd_key_prefix || return
+  written_at=$(get_control_plane_etcd_value "/host_statuses/${HOST}" | jq -r '.updated_at | values') || return
+  if [[ -n "${written_at}" ]]; then written_at=$(date -d "${written_at}" +%s) || return; fi
+  read_etcd_database_state | jq_summarize_nodes -c --argjson writtenAt "${written_at:-null}"
+)
+
+# Records a sign of a network partition: another server has an etcd leader, while this host has none. The record is this
+# host's etcd revision. It goes to the scratch directory, because check.sh is read-only. Phase 1 saves it to disk.
+record_evidence_of_partition() {
+  if [[ "${QUORUM_VERDICT}" != 'kept' || "${OWN_STATE}" == 'serving' ]]; then return 0; fi
+  if [[ "${REVISION_OF["${HOST}"]}" != 'unknown' ]]; then
+    echo "${REVISION_OF["${HOST}"]}"
+  else
+    describe_earlier_attempt | jq '.earlier.promotion.currentRevision | values'
+  fi >"${SCRATCH}/leader-seen"
+}
+
+# == guards.sh
+
+# Locks etcd's database file. etcd needs the same lock, so it cannot start on that file. The calling phase has opened
+# the file as descriptor 6, so the lock lasts until that phase exits.
+lock_etcd_database() {
+  local file="$1"
+  if [[ -e "${file}" ]] && ! take_lock "${DEADLINE_STOP}" 6; then
+    die 78 "a process has ${DATA_DIR}/${file} open" 'stop that process (fuser -v lists it), then run this script again'
+  fi
+}
+
+# Prints `running` if another server's etcd is listening. Otherwise prints the state of that server's service.
+probe_surviving_server() {
+  local host="$1"
+  if is_listening "${PEER_URL_OF["${host}"]}"; then echo running; else probe_remote_control_plane "${host}"; fi
+}
+
+# == plan.sh
+
+# Reads the facts that check.sh has collected, and prints the restore plan with a checksum, which reveals later edits.
+derive_restore_plan() {
+  local plan checksum
+  plan=$(jq_plan_restore -cS)
+  checksum=$(sha256sum <<<"${plan}")
+  jq --arg checksum "${checksum%% *}" '{format, $checksum} + del(.facts) + {facts}' <<<"${plan}"
+}
+
+# Prints the effects of the restore plan in the given file, as lines of SUBJECT KIND TEXT, for the confirmation prompt.
+list_restore_effects() { jq -r '.effects[] | "\(.subject) \(.kind) \(.text)"' "$1"; }
+
+describe_irreversible_restore_effects() { jq -r '[.irreversible[].text] | join("; ") + "."' "$1"; }
+
+# Explains why the restore plan holds every database node with replicas, if that could surprise the operator. There are
+# two such cases: --no-partition was given but has no effect, or the script could not ask about a network partition.
+explain_why_nodes_are_held() {
+  local file="$1"
+  local reason
+  local -A explanation=(
+    [backup]='a backup is restored'
+    [requested]='you have asked this recovery to hold promotions'
+    [unread]="the check could not read the revision of ${HOST}"
+    [restarted]="etcd on ${HOST} has stopped or restarted since it lost quorum, or was too slow to answer"
+    ['leader-seen']="another server was seen with a leader, or about to elect one, while ${HOST} had none"
+  )
+  reason=$(jq -r '.promotion.reason | values' "${file}")
+  if [[ "${reason}" == 'partition' ]]; then
+    if can_prompt_operator; then return 0; fi
+    inform_once "The absent servers may have kept running behind a network partition, so any database node with replicas stays read-only until its instances have been compared"
+  elif [[ -n "${reason}" && -n "${OPTIONS['--no-partition']:-}" ]]; then
+    warn "--no-partition has no effect, because ${explanation["${reason}"]}"
+  fi
+}
+
+# == swarm/facts.sh
+
+# Prints the facts about the Swarm for the restore plan, as JSON.
+describe_swarm() {
+  local docker_root options='' stack=''
+  docker_root=$(get_docker_info .DockerRootDir)
+  if [[ "${SWARM_ACTION}" == 'force' ]]; then options=$(list_force_new_cluster_options "${docker_root}"); fi
+  if is_one_of "${SWARM_ACTION}" create replace; then stack=$(sha256_of_stdin <"${STACK_SOURCE}"); fi
+  jq_describe_swarm -c --arg action "${SWARM_ACTION}" --arg root "${docker_root}" --arg options "${options}" \
+    --arg stack "${stack}" <<<"${SWARM_SETTINGS}"
+}
+
+# == collect-facts.jq
+
+# Builds the JSON object of facts about the cluster from which the restore plan is derived. describe_restore_plan_facts
+# passes most facts as arguments, and the rest as JSON objects on standard input.
+jq_collect_facts() {
+  jq '
+    def lines: split("\n")[] | select(. != "");
+    # Converts a string of digits to a number, and any other string to null.
+    def number: [select(test("^[0-9]+$")) | tonumber][0];
+
+    [$hosts | lines | split(" ")] as $rows
+    | {$host, $bundle, $recovery, $boot, $uptime, $time, $addresses, $source, tokenWindow: $invalidate_tokens,
+      progress: ($progress / " " | {state: .[0], latestRecovery: .[1]}),
+      options: ([$options | lines | capture("^(?<key>[^ ]+) (?<value>.*)")] | from_entries),
+      decisions: ($decisions / " " | map(. / "=" | {(.[0]): .[1]}) | add // {}),
+      destroyedHosts: ($destroyed / ","),
+      servers: [$rows[] | select(.[0] == "server") | {id: .[1], state: .[2], revision: (.[3] | number),
+        voters: (.[4] / ","), reportsNoLeader: (.[5] == "no"), marks: .[6:]}],
+      clients: [$rows[] | select(.[0] == "client") | {id: .[1], state: .[2]}],
+      data: {digest: (if $digest == "" then null else $digest end), fileRevision: ($file_revision | number),
+        isNewMachine: $is_new},
+      backups: [$backups | lines | split("\t") | {revision: (.[0] | number), created: (.[1] | number), path: .[2]}],
+      leaderSeenAt: ($leader_seen | number),
+      backup: null, earlier: null, databases: null}
+      + add' "$@"
+}
+
+# == describe-earlier-attempt.jq
+
+# Prints what an earlier attempt at phase 1 decided and restored. $plan has that attempt's promotion rule
+# and steps. Older releases saved these facts in marker files, which are passed in two other arguments:
+#   $current   the revision at which etcd lost its leader
+#   $markers   the names of the other marker files that exist
+jq_describe_earlier_attempt() {
+  jq '
+    def has_marker($name): $markers | contains($name);
+    {earlier: {
+      promotion: ($plan.promotion // if $current == "" then null else
+        {rule: "keep-primaries", reason: null, currentRevision: ($current | tonumber), runningHosts: [], lostHosts: []}
+        end),
+      wasHoldRequested: (has_marker("hold-promotions") or $plan.promotion.reason == "requested"),
+      invalidatesTokens: (has_marker("old-logins") or any($plan.steps[]?; . == "invalidate-tokens")),
+      restored: (if $source == "" then null else {$source, revision: ($revision | tonumber)} end)}}' "$@"
+}
+
+# == summarize-nodes.jq
+
+# Reduces the state of the databases in etcd to the fields that the forecast needs. The rest must stay out of
+# the restore plan: Patroni keys can contain passwords, and other people may review the plan.
+jq_summarize_nodes() {
+  jq '
+    # Orders the names of hosts, nodes, instances and databases as people expect, with n2 before n10. In bash, sort -V
+    # does the same.
+    def natural_key: [[strings | scan("[0-9]+|[^0-9]+") | if test("^[0-9]") then tonumber else . end], .];
+    def unique_names: unique_by(natural_key);
+
+    .patroni as $keys
+    | {$writtenAt, incident, nodes: [.instances | group_by(.scope | natural_key)[] | .[0].scope as $scope
+      | {$scope, instances: map({id, host}), leader: $keys["\($scope)/leader"],
+        isPaused: ($keys["\($scope)/config"].pause == true)}]}' "$@"
+}
+
+# == swarm/describe-swarm.jq
+
+# Prints what the restore plan needs to know about the Swarm. If phase 1 has to create an empty Swarm, that
+# includes the digest of the stack file ($stack) and the Swarm's settings (the input).
+jq_describe_swarm() {
+  jq '
+    {orchestrator: ({$action, dockerRoot: $root, forceNewClusterOptions: ($options / " ")}
+      + if $stack == "" then {} else {stackDigest: $stack, settings: .} end)}' "$@"
+}
+
 # ---- runtime: the read-only version, for check.sh
 
 main() {
@@ -6124,6 +6151,7 @@ report_interrupt() {
 }
 
 # Runs on every exit. Stops this script's background jobs, and deletes its temporary files, which may contain secrets.
+# Trusted: the hooks that it runs by name are functions of this script, and are checked like all others.
 clean_up() {
   local status="$1"
   local hook

@@ -99,9 +99,9 @@ awk '/\r$/ { exit } /^main "\$@"$/ { whole = 1 } END { exit !whole }' "$0" || # 
 #   ---- set-up       how a new server gets its backups and monitoring
 #   ---- report       the summary, and where to continue
 #   ---- status       the output of --status
-#   #### Checks       what the usual path reads and requires. A review of that path can stop here
-#   #### Rarer paths  what only an unusual incident or a failure reaches
-#   #### Helpers      messages, options, waits and files, which all scripts share
+#   #### Core         the changes, guards and rules of the usual path, in the order in which they run
+#   #### Rarer core   the same for an unusual incident or a failure. A review can stop here
+#   #### Read-only    observing, waiting and printing. plan compile has checked that it changes nothing
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with sh
@@ -354,13 +354,13 @@ can_reattach() {
 # Opens two temporary files. Descriptor 8 collects the scripts' reports, as lines of JSON. Descriptor 7 holds the restore
 # plan. Both files are unlinked at once, so that nothing is left behind.
 open_summary_file() {
-  local file
-  file=$(mktemp /dev/shm/plan.XXXXXXXX)
-  exec 8>>"${file}"
-  rm -- "${file}"
-  file=$(mktemp /dev/shm/plan.XXXXXXXX)
-  exec 7>>"${file}"
-  rm -- "${file}"
+  local summary plan
+  summary=$(mktemp /dev/shm/plan.XXXXXXXX)
+  exec 8>>"${summary}"
+  rm -- "${summary}"
+  plan=$(mktemp /dev/shm/plan.XXXXXXXX)
+  exec 7>>"${plan}"
+  rm -- "${plan}"
   export PLAN_GUIDED='yes'
 }
 
@@ -613,7 +613,7 @@ run_script() {
     if is_status_only && [[ -z "${OPTIONS[--verbose]:-}" ]]; then
       dry_run_script_quietly "${script}" "${role}" "${flags}" || status=$?
     else
-      start_script "${script}" "${flags}" </dev/null || status=$?
+      dry_run_script "${script}" "${flags}" || status=$?
     fi
     if ((status == 0)) || is_failure_tolerated "${role}" "${status}"; then return; fi
     if ((status != 3)); then
@@ -627,6 +627,7 @@ run_script() {
 
   if is_restore_phase "${role}" || [[ "${role}" == 'remove' ]]; then save_changed_decisions; fi
   remember_summary_position
+  # Change: bash <script> --apply (see the header of that script)
   start_script "${script}" "${flags}" --apply || status=$?
   applying=$(list_reports applying)
   if ! is_one_of "${role}" prepare restore rewrite; then
@@ -668,6 +669,7 @@ require_scripts_to_finish() {
 }
 
 # Starts a script, and passes on those of the operator's options that the script accepts.
+# Changes for its caller: with --apply, whatever the script declares.
 start_script() {
   local script="$1" flags="$2" arguments=("${@:3}")
   local given
@@ -677,6 +679,12 @@ start_script() {
   if [[ -n "${given}" ]]; then mapfile -t passed <<<"${given}"; fi
   bash "${script}" "${arguments[@]}" "${passed[@]}" >&2 9<<<"${IDENTITY}"
 }
+
+# Trusted: without --apply, a script makes only the few changes that its header lists for a dry run.
+dry_run_script() { start_script "$1" "$2" </dev/null; }
+
+# Trusted: with --changes, a script only prints a list.
+list_changes_of_script() { start_script "$1" '' --changes </dev/null; }
 
 # Prints the options to pass to a script, one word per line. The value of --also is every host to be replaced or
 # retired, and the value of --retire is every host to be retired. Both include the decisions of earlier runs, because a
@@ -825,6 +833,7 @@ resume_earlier_recovery() {
 
 # Succeeds if a script may be applied without asking the operator. One confirmation covers phases 1 to 4, because
 # databases may be down until phase 4, and a prompt between two phases would prolong the outage.
+# Decides: whether the operator is asked.
 may_apply_without_asking() {
   local role="$1"
   if is_status_only; then return 1; fi
@@ -833,6 +842,7 @@ may_apply_without_asking() {
 
 # Shows the effects that the script's dry run has reported, and returns once the script may be applied. Exits if
 # the operator declines.
+# Decides: whether the operator has confirmed a script.
 confirm_script() {
   local script="$1" role="$2"
   if is_status_only; then finish_with_next_step_here "${script}"; fi
@@ -949,7 +959,7 @@ show_changes_of_phases_2_to_4() {
   echo 'Phases 2 to 4 follow without a pause:'
   for row in "${SCRIPTS[@]}"; do
     read -r script role _ <<<"${row}"
-    if is_one_of "${role}" restore rewrite start; then PLAN_GUIDED='' start_script "${script}" '' --changes </dev/null; fi
+    if is_one_of "${role}" restore rewrite start; then PLAN_GUIDED='' list_changes_of_script "${script}"; fi
   done
   echo '  If a database node is held, databases/promote.sh then promotes its most advanced instance.'
 } >&3
@@ -1539,6 +1549,7 @@ must_confirm_whole_recovery() {
 }
 
 # Shows the effects of the next script together with those of all later ones, and saves the operator's consent to them.
+# Trusted: it writes only to the directory in memory that remote.sh has created for this run.
 confirm_whole_recovery() {
   local script="$1" role="$2"
   local records="${RECORDS:-null}" reports screen
@@ -1592,6 +1603,7 @@ hand_over_to_session() {
 }
 
 # Saves the result of this run for remote.sh. `next_options` is null unless remote.sh may go on without the operator.
+# Trusted: it writes only to the directory in memory that remote.sh has created for this run.
 save_session_result() {
   local result="$1" session="${OPTIONS[--session]}"
   jq -c --rawfile consent "${session}/consent" --arg options "${NEXT_OPTIONS-none}" \
@@ -1651,8 +1663,8 @@ continue_on_other_host() {
   read -r script role host subject _ <<<"${row}"
   machine="${ADDRESSES_OF["${host}"]%% *}"
   if [[ "${role}" == 'client-join' ]]; then options=" --join ${subject}"; fi
-  # Only the operator can decide that this very host is to be removed.
-  if is_in_session && ! is_status_only && [[ "${role} ${subject}" != "remove ${HOST}" ]]; then
+  # A removal of this very host, or one on this host that no option has confirmed, needs the operator's decision.
+  if is_in_session && ! is_status_only && ! is_one_of "remove ${HOST}" "${role} ${subject}" "${role} ${host}"; then
     hand_over_to_session "${host}" "${script}" "${options}"
   fi
   if [[ "${host}" == "${HOST}" ]]; then finish_with_next_step_here "${script}" "${options}"; fi
@@ -1722,7 +1734,7 @@ finish_with_next_step_here() {
   due="$(format_script_with_target "${script}"), "
   if [[ -n "${OPTIONS[--json]:-}" ]]; then finish 3 here "Next: ${due}here on ${HOST}${options:+, with${options}}" "${script}"; fi
   for word in "${TYPED_OPTIONS[@]}"; do
-    if [[ "${word}" != '--status' ]]; then words+=("${word}"); fi
+    if [[ "${word}" != '--status' ]] && ! is_in_session; then words+=("${word}"); fi
   done
   if ((${#words[@]} > 0)); then options+=" $(quote_words "${words[@]}")"; fi
   if is_interactive; then due=''; fi
@@ -1972,7 +1984,7 @@ dry_run_script_quietly() {
   local script="$1" role="$2" flags="$3"
   local output errors error verdict label='ERROR' status=0
   if can_skip_dry_run "${role}"; then return 3; fi
-  output=$(start_script "${script}" "${flags}" </dev/null 2>&1) || status=$?
+  output=$(dry_run_script "${script}" "${flags}" 2>&1) || status=$?
   errors=$(read_reports error) || abort
   # Statuses 130, 137 and 143 mean that a signal ended the script, which handle_script_failure reports.
   if ! is_one_of "${status}" 0 3 130 137 143 && ! is_die_exit_status "${status}" && [[ -z "${errors}" ]]; then
@@ -2008,944 +2020,67 @@ can_skip_dry_run() {
 
 # ---- functions
 
-# #### Checks ##########################################################################################################
+# #### Core ############################################################################################################
 
-# ==== 4. Service ======================================================================================================
-# This machine's identity and credentials, and how its Control Plane is stopped and started. Each orchestrator has its
-# own version of these functions, and a script has only one, so later modules need not tell them apart.
+# ==== 1. Base =========================================================================================================
+# Messages, options, waits, tools and files. Nothing here knows about a cluster.
+# An error says what failed and what to do next. Every wait has a limit. Data is renamed, never deleted.
 #
-# Sets: ETCDCTL_CACERT, ETCDCTL_CERT, ETCDCTL_KEY, ETCDCTL_USER, HOST, HOST_OF_SCRIPT, INCLUDED_HOSTS, LISTED_FILES,
-#   PLAN, PREPARE_SCRIPT, RECOVERY_API, RECOVERY_ETCD, RECOVERY_HOST, RECOVERY_MANAGER, REJOIN_ADVICE
+# Sets: BUNDLED_TOOLS_DIR, LAST_STATE, OPTIONS, PATH, PLAN_TERMINAL_RELAY, PLAN_VERIFIED_TOOLS, WAIT_FACTOR
 
-# == bundle.sh
+# == tools.sh
 
-# Reads the command line, enters this script's directory, verifies the files in it, and sets HOST.
-initialize_from_bundle() {
-  local changed command_line
-  parse_options "$@"
-  printf -v command_line ' %q' "$0" "$@"
-  if ((EUID != 0)); then die 77 'this script must run as root' "sudo bash${command_line}"; fi
-  find_sudo_process
-  require_no_busybox
-  cd -- "${SELF%/*}/"
-  if [[ -f SHA256SUMS ]] && ! has_matching_checksums . --ignore-missing SHA256SUMS; then
-    changed=$(list_changed_files) || true
-    die 78 "files in this bundle have been changed or are incomplete: ${changed}" 'copy the reviewed bundle again'
-  fi
-  use_bundled_tools
-  require_commands jq curl ip
-  HOST="${OPTIONS[--host]:-}"
-  load_new_addresses "${DATA_DIR_OF[@]}"
-  if [[ -n "${OPTIONS[--address]:-}" ]]; then require_valid_address_option; fi
-  identify_local_host
-  if [[ -f SHA256SUMS ]]; then report_missing_scripts; fi
-}
+# Puts the tools that ship in the bundle first in PATH, after verifying their checksums, and sets BUNDLED_TOOLS_DIR.
+# Trusted: it puts only the reviewed tools in PATH.
+use_bundled_tools() {
+  local architecture expected folder
+  if ((${#BUNDLED_TOOLS[@]} == 0)); then return; fi
+  architecture=$(uname -m)
+  architecture="${architecture/#x86_64/amd64}"
+  architecture="${architecture/#aarch64/arm64}"
+  expected=$(printf '%s\n' "${BUNDLED_TOOLS[@]}" | grep "  ${architecture}/") || expected=''
 
-# Warns if the bundle lacks some of this host's scripts. That is not an error, because this recovery may not need them.
-report_missing_scripts() {
-  local missing
-  load_bundle_contents
-  missing=$(list_missing_files | grep '\.sh$') || return 0
-  warn "this copy of the bundle lacks ${missing//$'\n'/, }. Copy the reviewed bundle again if you can"
-}
-
-# Prints the files that do not match SHA256SUMS, and fails if there are any.
-list_changed_files() { sha256sum --check --quiet --strict --ignore-missing SHA256SUMS 2>/dev/null; }
-
-# Reads from SHA256SUMS what the bundle should contain. Sets LISTED_FILES (all its files), HOST_OF_SCRIPT (the host that
-# each numbered script belongs to) and INCLUDED_HOSTS (the hosts that have a script in this copy).
-load_bundle_contents() {
-  local path
-  declare -gA HOST_OF_SCRIPT=() INCLUDED_HOSTS=()
-  mapfile -t LISTED_FILES <SHA256SUMS
-  LISTED_FILES=("${LISTED_FILES[@]#*  }")
-  for path in "${LISTED_FILES[@]}"; do
-    if [[ ! "${path}" =~ ^([a-z0-9-]+)/[1-8]-[a-z-]+\.sh$ ]]; then continue; fi
-    HOST_OF_SCRIPT["${path}"]="${BASH_REMATCH[1]}"
-    if [[ -e "${path}" ]]; then INCLUDED_HOSTS["${BASH_REMATCH[1]}"]=1; fi
-  done
-}
-
-# Succeeds if this copy of the bundle leaves out a host's scripts on purpose, as the per-host archives of `plan pack`
-# do. The omission counts as deliberate if all of that host's scripts are missing, while another host has some.
-is_host_omitted_from_bundle() {
-  local host="$1"
-  ((${#INCLUDED_HOSTS[@]} > 0)) && [[ -z "${INCLUDED_HOSTS["${host}"]:-}" ]]
-}
-
-# Succeeds if this copy of the bundle leaves out other hosts' scripts, as the per-host archives of `plan pack` do.
-is_per_host_archive() {
-  local host
-  for host in "${HOST_OF_SCRIPT[@]}"; do
-    if is_host_omitted_from_bundle "${host}"; then return 0; fi
-  done
-  return 1
-}
-
-# Prints the files that SHA256SUMS lists, but that are missing from this copy of the bundle. Files that a per-host
-# archive leaves out on purpose are not printed.
-list_missing_files() {
-  local path
-  for path in "${LISTED_FILES[@]}"; do
-    if [[ -z "${path}" ]] || [[ -f "${path}" && ! -L "${path}" ]]; then continue; fi
-    if [[ -e "${path}" || -L "${path}" ]]; then
-      echo "${path}"
-    elif [[ -n "${HOST_OF_SCRIPT["${path}"]:-}" ]]; then
-      is_host_omitted_from_bundle "${HOST_OF_SCRIPT["${path}"]}" || echo "${path}"
-    elif [[ "${path}" != 'AUDIT.html' ]] || ! is_per_host_archive; then
-      echo "${path}"
-    fi
-  done
-}
-
-# ==== 2. Addresses ====================================================================================================
-# A host may come back at a different address from the one in the inventory. The variables that contain addresses are
-# rewritten when a script starts, so all other functions, and the dry run's list of changes, use the current address.
-#
-# Sets: FORMER_ADDRESS_OF, SAVED_ADDRESS_CHANGES
-# State in plan-recovery/, on disk or in etcd: addresses
-
-# == new-addresses.sh
-# A host has "moved" if its IP address differs from the inventory's. Each script begins by putting the new addresses
-# into its address variables. The rest of the script can then ignore moves.
-#
-# A script learns of moves from --address, --moved, the API's list of hosts, and the file plan-recovery/addresses.
-# Each script saves the known moves in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
-
-# Updates the address variables of hosts whose IP address has changed. Reads the file plan-recovery/addresses, and then
-# the options --moved and --address, which override it. The file comes from the first given data directory that has it.
-load_new_addresses() {
-  local directory host former address move
-  local moves="${OPTIONS[--moved]:-}"
-  declare -gA FORMER_ADDRESS_OF=()
-  for directory in "$@"; do
-    if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
-    while read -r host former address; do
-      # Apply a saved move only if the inventory still has the old address. Otherwise the bundle is newer than the move.
-      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then set_host_address "${host}" "${address}"; fi
-    done <"${directory}/plan-recovery/addresses"
-    break
-  done
-  # shellcheck disable=SC2034  # only the scripts that save address changes read it
-  SAVED_ADDRESS_CHANGES=$(if has_any_address_changed; then list_address_changes; fi)
-  if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
-  for move in ${moves//,/ }; do
-    require_valid_new_address "${move%%=*}" "${move#*=}"
-    set_host_address "${move%%=*}" "${move#*=}"
-  done
-}
-
-require_valid_new_address() {
-  local host="$1" address="$2"
-  local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
-  if [[ -z "${known}" ]]; then
-    die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
-  elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
-    die 64 "${address} is not an IP address that other hosts can reach" "to list the addresses of ${host}, run there: ip -o address"
-  elif ! is_ip_address "${known%% *}"; then
-    die 64 "the inventory has a host name for ${host} (${known%% *}), not an IP address" \
-      "make that name resolve to ${address}, and leave ${host} out of --address and --moved"
-  elif ! is_same_ip_version "${address}" "${known%% *}"; then
-    die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
-  fi
-  # Reject an address of another machine. Two hosts with the same old address run on one machine, so they may share the
-  # new address too.
-  machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
-  for other in "${!ADDRESSES_OF[@]}"; do
-    other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
-    if [[ "${other_machine}" != "${machine}" ]] && is_listed "${address}" "${other_machine} ${ADDRESSES_OF["${other}"]}"; then
-      die 78 "${address} is, or was, the address of ${other}" "give ${host} an address of its own"
-    fi
-  done
-}
-
-# Replaces a host's address in every variable that contains it, and remembers the former address. Variables that this
-# script does not define are skipped.
-set_host_address() {
-  local host="$1" address="$2"
-  local current="${ADDRESSES_OF["${host}"]%% *}" name
-  local -a names=()
-  for name in ADDRESSES_OF API_URL_OF CLIENT_URL_OF PEER_URL_OF; do
-    if declare -p "${name}" &>/dev/null; then names+=("${name}[${host}]"); fi
-  done
-  if [[ "${host}" == "${HOST:-}" ]]; then names+=(ADDRESS API_URL CLIENT_URL PEER_URL); fi
-  if [[ "${host}" == "${RECOVERY_HOST:-}" ]]; then names+=(RECOVERY_{API,ETCD,MANAGER}); fi
-  for name in "${names[@]}"; do
-    if [[ -n "${!name:-}" ]]; then printf -v "${name}" '%s' "${!name/"${current}"/${address}}"; fi
-  done
-  FORMER_ADDRESS_OF["${host}"]="${FORMER_ADDRESS_OF["${host}"]:-${current}}"
-  if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
-}
-
-# Updates the addresses of the other servers that have moved, using the API's list of hosts. For an unhealthy server,
-# the API may still list the old address, so a move that is already known takes precedence.
-detect_new_server_addresses() {
-  local host_states="$1"
-  local host state addresses known
-  while read -r host state _ addresses; do
-    if is_one_of "${host}" "${HOST}" "${RECOVERY_HOST}" || ! is_one_of "${host}" "${SERVERS[@]}"; then continue; fi
-    if has_moved "${host}" && [[ "${state}" != 'healthy' ]]; then continue; fi
-    known="${ADDRESSES_OF["${host}"]}"
-    if are_new_addresses "${addresses}" "${known}"; then set_host_address "${host}" "${addresses%% *}"; fi
-  done <<<"${host_states}"
-}
-
-# Succeeds if a host reports only IP addresses, and none of them is in the list `known`. Fails for a host that uses a
-# DNS name, because the name stays valid when the IP address changes.
-are_new_addresses() {
-  local addresses="$1" known="$2"
-  local address
-  for address in ${addresses}; do
-    if is_listed "${address}" "${known}" || ! is_ip_address "${address}"; then return 1; fi
-  done
-  [[ -n "${addresses}" ]] && is_ip_address "${known%% *}" && is_same_ip_version "${addresses%% *}" "${known%% *}"
-}
-
-has_any_address_changed() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
-
-# Succeeds if a host's IP address differs from the inventory's.
-has_moved() {
-  local host="$1"
-  [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
-}
-
-# Succeeds if this host's certificates and configuration may have an old IP address: the host has moved, or --address is
-# given. --address counts even if it matches the inventory, because the inventory may be newer than those files.
-has_own_address_changed() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
-
-# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host whose IP address differs from the one in the inventory.
-list_address_changes() {
-  local moved_host
-  for moved_host in "${!FORMER_ADDRESS_OF[@]}"; do
-    echo "${moved_host} ${FORMER_ADDRESS_OF["${moved_host}"]} ${ADDRESSES_OF["${moved_host}"]%% *}"
-  done | sort
-}
-
-# ==== 4. Service ======================================================================================================
-
-# == machine.sh
-
-# Exits unless --address names an address of this machine, and comes with --host.
-require_valid_address_option() {
-  local address="${OPTIONS[--address]}" translation
-  if [[ -z "${HOST}" ]]; then die 64 '--address needs --host' 'add --host HOST, to say which host this machine is'; fi
-  if ! is_own_address "${address}"; then
-    translation=$(print_nat_advice "${address}")
-    die 78 "this machine does not have the address ${address}" "use one of this machine's addresses (ip -o address). ${translation}"
-  fi
-}
-
-# Works out which of the inventory's hosts this machine is, by machine ID or else by IP address, and sets HOST. If
-# several hosts run on this machine, --host chooses one.
-identify_local_host() {
-  local matches translation
-  matches=$(get_hosts_by_machine_id)
-  if [[ -z "${matches}" ]]; then matches=$(get_hosts_by_address | sort -u | paste -sd ' '); fi
-  HOST="${OPTIONS[--host]:-${matches}}"
-  if [[ -z "${matches}" ]]; then
-    look_up_host "${ADDRESSES_OF["${HOSTS[0]}"]%% *}" >/dev/null # the cause may be that no name server answers
-    translation=$(print_nat_advice ADDRESS)
-    die 78 'this machine has an address that matches no host in this bundle' \
-      "run this on one of: ${HOSTS[*]}. If this is one of them at a new address, add --host HOST --address ADDRESS. ${translation}"
-  elif [[ "${HOST}" == *' '* ]]; then
-    die 64 "several hosts run on this machine: ${matches}" 'choose one with --host HOST'
-  elif ! is_listed "${HOST}" "${matches}"; then
-    die 78 "this machine is ${matches}, not ${HOST}" "run this on ${HOST}"
-  fi
-}
-
-get_hosts_by_machine_id() {
-  local host actual
-  local -a found=()
-  if [[ ! -r /etc/machine-id ]]; then return 0; fi
-  actual=$(</etc/machine-id)
-  for host in "${HOSTS[@]}"; do
-    if [[ "${MACHINE_ID_OF["${host}"]:-none}" == "${actual}" ]]; then found+=("${host}"); fi
-  done
-  echo "${found[*]}"
-}
-
-# Prints the hosts whose address belongs to this machine. Looks up names in parallel, in case DNS is down too.
-get_hosts_by_address() {
-  local own
-  # 127.0.1.1 counts as an address of this machine, because Debian resolves the machine's name to it.
-  own=$(
-    list_nat_addresses
-    ip -o address | awk '{ sub("/.*", "", $4); print $4 } END { print "127.0.1.1" }'
-  )
-  query_each_in_parallel "${HOSTS[*]}" print_host_if_at_addresses "${own}"
-}
-
-# Prints a host's name if the host has one of the given IP addresses.
-print_host_if_at_addresses() {
-  local addresses="$1" host="$2"
-  local ip_addresses
-  ip_addresses=$(query_each_in_parallel "${ADDRESSES_OF["${host}"]}" get_ip_addresses) || return
-  if has_match -xF "${addresses}" <<<"${ip_addresses}"; then echo "${host}"; fi
-}
-
-# Succeeds if a host's original machine is known to be up. A response from the host's address is not enough, because a
-# replacement machine may reuse that address. So this looks for something that a replacement would lack: the original
-# machine's place in the orchestrator, a listening etcd, or an initialized API.
-is_old_machine_up() {
-  local host="$1"
-  local api_url="${API_URL_OF["${host}"]:-}" state
-  is_machine_answering "${api_url}" || return
-  if describe_if_machine_ready "${host}" >/dev/null || is_listening "${PEER_URL_OF["${host}"]:-}" 1.3; then
-    return 0
-  fi
-  is_listening "${api_url}" 1.3 || return
-  state=$(probe_api "${api_url}" 2) || abort
-  [[ "${state}" != 'uninitialized' ]]
-}
-
-# Prints each given host whose machine does not respond at all: it neither accepts nor refuses a connection.
-list_unresponsive_hosts() {
-  local hosts="$1"
-  query_each_in_parallel "${hosts}" print_host_if_unresponsive
-}
-
-print_host_if_unresponsive() {
-  local host="$1"
-  if ! is_machine_answering "${API_URL_OF["${host}"]}"; then echo "${host}"; fi
-}
-
-# ==== 2. Addresses ====================================================================================================
-
-# == translation.sh
-# Behind one-to-one NAT, a host's address is not on any of its network interfaces. To a script, that looks like the
-# wrong machine, or like a changed address. So the operator lists such addresses in /etc/plan-nat-addresses.
-
-list_nat_addresses() {
-  local address
-  if [[ ! -r /etc/plan-nat-addresses ]]; then return 0; fi
-  while read -r address _ || [[ -n "${address}" ]]; do
-    if [[ "${address}" == [[:alnum:]]* ]]; then get_ip_addresses "${address}" || return; fi
-  done </etc/plan-nat-addresses
-}
-
-# Succeeds if a host name or address belongs to this machine, either on a network interface or through NAT.
-is_own_address() {
-  local address="$1"
-  local translated ip_addresses ip_address
-  if has_interface_with_address "${address}"; then return 0; fi
-  translated=$(list_nat_addresses) || abort
-  if [[ -z "${translated}" ]]; then return 1; fi
-  ip_addresses=$(get_ip_addresses "${address}") || abort
-  for ip_address in ${ip_addresses}; do
-    if is_listed "${ip_address}" "${translated}"; then return 0; fi
-  done
-  return 1
-}
-
-# Prints advice for an operator whose machine is behind NAT: add its address to /etc/plan-nat-addresses.
-print_nat_advice() {
-  local address="$1"
-  echo "If a router translates ${address} to this machine (NAT): echo ${address} | tee -a /etc/plan-nat-addresses"
-}
-
-# ==== 4. Service ======================================================================================================
-
-# == hosts.sh
-# Decides at run time which host this machine is, which host is the recovery host, and which host a script acts on. (A
-# script in a host's own folder has that host's values compiled in.) These functions only pick hosts from the inventory.
-# The preflight checks then verify the choice.
-
-# Sets RECOVERY_HOST to the first of these that exists: the option --recovery-host, the only recovery host that the
-# inventory allows, or this function's argument.
-select_recovery_host() {
-  local host="${1:-}"
-  if ((${#RECOVERY_HOSTS[@]} == 1)); then host="${RECOVERY_HOSTS[0]}"; fi
-  host="${OPTIONS['--recovery-host']:-${host}}"
-  if [[ -z "${host}" ]]; then
-    die 64 'this script needs to know which server is the recovery host' 'add --recovery-host HOST, or run bash recover.sh, which finds it'
-  fi
-  require_possible_recovery_host "${host}"
-  use_recovery_host "${host}"
-}
-
-# Exits if this bundle cannot use the given host as the recovery host.
-require_possible_recovery_host() {
-  local host="$1"
-  if ! is_one_of "${host}" "${SERVERS[@]}"; then
-    die 64 "${host} is not a server" "choose from: ${RECOVERY_HOSTS[*]}"
-  elif ! is_one_of "${host}" "${RECOVERY_HOSTS[@]}"; then
-    die 64 "this bundle can recover only on ${RECOVERY_HOSTS[*]}" "recover on ${host} ${OTHER_BUNDLE_ADVICE}, or else on ${RECOVERY_HOSTS[*]}"
-  fi
-}
-
-# Sets RECOVERY_HOST and its endpoints. Also sets PLAN, the prefix in the names of the recovery directories.
-# shellcheck disable=SC2034  # no script reads all of these
-use_recovery_host() {
-  local address
-  RECOVERY_HOST="$1"
-  PLAN="${CLUSTER}-${RECOVERY_HOST}-${RUN_DIGEST}" PREPARE_SCRIPT="${RECOVERY_HOST}/1-prepare.sh"
-  RECOVERY_API="${API_URL_OF["${RECOVERY_HOST}"]}" RECOVERY_ETCD="${CLIENT_URL_OF["${RECOVERY_HOST}"]}"
-  address="${RECOVERY_API#*://}"
-  RECOVERY_MANAGER="${address%:*}:2377"
-  set_rejoin_advice "${HOST}"
-}
-
-# Sets REJOIN_ADVICE to what the operator can do if a host has lost its credentials.
-# shellcheck disable=SC2034  # only some scripts read it
-set_rejoin_advice() {
-  local host="$1"
-  REJOIN_ADVICE="run on ${RECOVERY_HOST}: bash recover.sh --replace ${host} --remove-running ${host}; then on ${host}: bash recover.sh"
-  if [[ "${host}" == "${RECOVERY_HOST}" ]]; then REJOIN_ADVICE="restore the credentials of ${host} from a backup archive"; fi
-}
-
-# ==== 20. Questions for the operator ==================================================================================
-# On a terminal, recover.sh asks the operator for the facts that it cannot observe. Each answer sets a command-line
-# option, so the scripts behave exactly as if that option had been typed. Each run asks again.
-#
-# Sets: ANSWERS, OPTIONS
-
-# == questions.sh
-
-# Succeeds if the script can prompt: standard input is a terminal, and neither --yes nor --json is given.
-is_interactive() { [[ -t 0 && -z "${OPTIONS[--yes]:-}${OPTIONS[--json]:-}" ]]; }
-
-# Succeeds if the operator only wants a status report (--status or --json), so that nothing may be changed.
-is_status_only() { [[ -n "${OPTIONS[--status]:-}${OPTIONS[--json]:-}" ]]; }
-
-# Prompts the operator, and prints the answer, or the default if the answer is empty. Exits after an hour without an
-# answer, because the earlier answers may no longer be true by then.
-ask() {
-  local question="$1" default="${2:-}"
-  local typed
-  read -rt 3600 -p "${question}${default:+ [${default}]}: " typed \
-    || die 64 'a question was not answered' 'run recover.sh again, or give the answers as options: see --help'
-  printf '%s\n' "${typed:-${default}}"
-}
-
-# Asks until the answer is one of the choices.
-ask_to_choose() {
-  local question="$1" default="$2" choices=("${@:3}")
-  local typed listed
-  printf -v listed ', %s' "${choices[@]}"
-  while true; do
-    typed=$(ask "${question}" "${default}")
-    if is_one_of "${typed}" "${choices[@]}"; then break; fi
-    info "Type one of: ${listed#, }"
-  done
-  printf '%s\n' "${typed}"
-}
-
-# Asks until the answer is an existing file, and prints its absolute path. If the default is `-` (standard input), that
-# answer is accepted too.
-ask_for_file() (
-  local question="$1" default="$2" directory="$3"
-  local path
-  cd -- "${directory}" || return
-  while true; do
-    path=$(ask "${question}" "${default}")
-    if [[ "${path}" == *AGE-SECRET-KEY-* ]]; then
-      info 'That is a key, not a path, and it is now on your screen. To paste a key without showing it, press Enter first.'
+  for folder in "${SELF%/*}"{,/..}; do
+    if [[ -z "${expected}" || ! -f "${folder}/SHA256SUMS" || ! -d "${folder}/tools/${architecture}" ]]; then
       continue
     fi
-    path="${path/#\~\///root/}"
-    if [[ "${path}" == '-' && "${default}" == '-' ]]; then break; fi
-    if [[ "${path}" != /* ]]; then path="${PWD}/${path}"; fi
-    if is_file_system_responding "${path}" && [[ -f "${path}" ]]; then break; fi
-    info 'There is no such file on this machine. Copy it here, or press Ctrl-C to stop.'
+    BUNDLED_TOOLS_DIR=$(realpath -- "${folder}/tools/${architecture}")
+    require_bundled_tool_checksums "${folder}/tools" "${architecture}" "${expected}"
+    PATH="${BUNDLED_TOOLS_DIR}:${PATH}"
+    debug "Using the bundled tools in ${BUNDLED_TOOLS_DIR}"
+    return
   done
-  printf '%s\n' "${path}"
-)
-
-# Prints the other hosts that accept no connection.
-list_unreachable_hosts() {
-  local host listening
-  listening=$(get_listening_endpoints 2 "${API_URL_OF[@]}" "${PEER_URL_OF[@]}")
-  for host in "${HOSTS[@]}"; do
-    if [[ "${host}" == "${HOST}" ]] || is_listed "${API_URL_OF["${host}"]}" "${listening}"; then continue; fi
-    if ! is_listed "${PEER_URL_OF["${host}"]}" "${listening}"; then echo "${host}"; fi
-  done
+  info "This copy of the bundle has no tools/${architecture}: using this host's tools"
 }
 
-# Asks whether each unreachable host will return, be replaced, or be retired (removed without a replacement). Skips
-# hosts that the inventory declares destroyed. While the cluster has quorum, still asks about every voting member,
-# because the inventory's declaration applies only to a loss of quorum.
-ask_about_lost_hosts() {
-  local silent="$1" reattachable="$2" voters="${3:-}"
-  local host decision earlier groups group hosts answers answer
-  local -a open=() questions
-  for host in ${silent}; do
-    if is_listed "${host}" "${voters}" || ! is_listed "${host}" "${DESTROYED_HOSTS}"; then open+=("${host}"); fi
-  done
-  if ((${#open[@]} == 0)); then return 0; fi
-  info "Not answering: ${open[*]}. Say what will happen to each host. Nothing changes before you have seen the effects."
-  info '  return     the machine or its Control Plane is down, but its disk is intact. If unsure, choose this: you can change it later'
-  info '  replace    its disk is lost for good, it stays off, and a new machine takes its name'
-  info '  retire     it stays off for good, and no machine replaces it'
-  if [[ -n "${reattachable}" ]]; then info '  reattach   it is a server, and only its etcd data is damaged'; fi
-  earlier=$(format_lost_host_decisions)
-  if [[ -n "${earlier}" ]]; then info "Press Enter to keep a decision that you confirmed earlier in this recovery: ${earlier// /, }"; fi
-  groups=$(group_hosts_by_zone "${open[*]}")
-  mapfile -t questions <<<"${groups}"
-  if ((${#questions[@]} < ${#open[@]})); then
-    info 'One answer covers a whole zone. Add HOST=ANSWER for each exception, as in: return HOST=replace'
+# Verifies the checksums of the bundled tools. Skips the check if a parent script, such as recover.sh, has made it and
+# no tool has changed since. Hashing takes about a second, which would prolong the outage in each of phases 2 to 4.
+require_bundled_tool_checksums() {
+  local folder="$1" architecture="$2" expected="$3"
+  local files found
+  if files=$(get_file_attributes '%p %D %i %s %C@' "${BUNDLED_TOOLS_DIR}"/* 2>&1) \
+    && [[ "${PLAN_VERIFIED_TOOLS:-}" == "${expected} ${files}" ]]; then
+    return
   fi
-  for group in "${questions[@]}"; do
-    hosts="${group#* }"
-    if [[ "${hosts}" == *' '* ]]; then
-      answers=$(ask_about_lost_zone "${group%% *}" "${hosts}" "${reattachable}")
-    else
-      answers=$(ask_about_lost_host "${hosts}" "${reattachable}")
-    fi
-    for answer in ${answers}; do
-      host="${answer%=*}" decision="${answer#*=}"
-      if [[ "${decision}" != 'return' || -n "${LOST_HOST_ACTION_OF["${host}"]:-}" ]]; then record_answer "--${decision}" "${host}"; fi
-    done
-  done
-}
-
-# Asks what will happen to one lost host, until the answer is valid. Prints HOST=DECISION.
-ask_about_lost_host() {
-  local host="$1" reattachable="$2"
-  local decision
-  local -a decisions=(return replace retire)
-  if is_listed "${host}" "${reattachable}"; then decisions+=(reattach); fi
-  decision=$(ask_to_choose "${host} (${ADDRESSES_OF["${host}"]%% *})" "${LOST_HOST_ACTION_OF["${host}"]:-return}" "${decisions[@]}")
-  echo "${host}=${decision}"
-}
-
-# Asks whether a network partition can be ruled out. Only a typed no rules it out. Every run asks again, because the
-# other servers may have run since the last answer.
-ask_about_partition() {
-  local typed flag='--hold-promotions'
-  info "Could the other servers have kept running after ${HOST} lost contact with them?"
-  info '  no         they stopped when contact was lost (e.g. a power failure) and stayed off. Surviving primaries remain primary'
-  info '  yes        a replica may have taken over there. Nodes with replicas stay read-only until all instances are compared'
-  info '  not sure   the same as yes. The outage can last longer, because nodes wait for their instances on every host that you do not replace or retire'
-  typed=$(ask_to_choose 'Could they have kept running?' 'not sure' no yes 'not sure')
-  if [[ "${typed}" == 'no' ]]; then flag='--no-partition'; fi
-  OPTIONS["${flag}"]='yes' ANSWERS["${flag}"]=''
-}
-
-# ==== 5. State ========================================================================================================
-# What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
-# own directory, $RUN_DIR. The restore plan there says what to do, and the record of steps says what has been done.
-#
-# Sets: LOST_HOST_ACTION_OF, PLAN, RECORDED, RUN_DIR
-# State in $RUN_DIR: before, current, fates, id, restore-plan.json, steps, undone
-# State in plan-recovery/, on disk or in etcd: incident
-
-# == restore-plan.sh
-# The restore plan lists everything that phases 1 to 4 will do. check.sh writes it, and phase 1 stores it in RUN_DIR.
-
-# Exits unless any file named by --save-plan can be created, or is empty. Somebody may have approved an earlier plan there.
-require_writable_plan_file() {
-  local file="${OPTIONS['--save-plan']:-}"
-  if [[ -z "${file}" ]]; then
-    return 0
-  elif [[ ! -e "${file}" ]]; then
-    if [[ ! -d "${file%/*}/" || ! -w "${file%/*}/" ]]; then
-      die 64 "cannot create ${file}" 'give --save-plan a file in a writable directory'
-    fi
-  elif [[ ! -f "${file}" || -s "${file}" ]]; then
-    die 64 "${file} exists already" 'give --save-plan another file name'
+  debug 'Verifying the bundled tools'
+  found=$(cd -- "${folder}" && get_output_allowing_failure '^1 .*(no such file|is a directory)' sha256sum -- "${architecture}"/*)
+  if [[ "${found}" != "${expected}" ]]; then
+    die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \
+      "copy the reviewed bundle again, or remove its tools/ to use this host's tools"
   fi
+  require_executable_tools "${BUNDLED_TOOLS_DIR}"
+  export PLAN_VERIFIED_TOOLS="${expected} ${files}"
 }
 
-# Copies a restore plan to the file that --save-plan names.
-save_restore_plan() {
-  local plan="$1"
-  cat -- "${plan}" >"${OPTIONS['--save-plan']}"
-}
+# == time.sh
+# Every wait has a time limit, which --wait-factor multiplies for a slow disk or network. Callers pass the normal number
+# of seconds, and the functions in this file multiply it by WAIT_FACTOR.
 
-# Prints a field of the restore plan that phase 1 has stored for this recovery, or nothing if it cannot be read.
-get_restore_plan_field() {
-  local filter="$1"
-  if [[ ! -e "${RUN_DIR}/restore-plan.json" ]]; then return 0; fi
-  jq -Rsrc "fromjson? | objects | ${filter} | values" "${RUN_DIR}/restore-plan.json"
-}
-
-# Succeeds if the restored etcd data is known to name the current primaries, with no failover since. The restore plan
-# records that answer. Earlier releases had no restore plan, and recorded it in the marker file `current`.
-is_restored_data_current() {
-  local rule
-  if has_recorded_step doubted; then return 1; fi # phase 4 has overruled the restore plan
-  rule=$(get_restore_plan_field .promotion.rule) || abort
-  [[ "${rule}" == 'keep-primaries' ]] || { [[ -z "${rule}" ]] && has_recovery_file current; }
-}
-
-# ==== 4. Service ======================================================================================================
-
-# == credentials.sh
-
-# Prints an error message if any credential file in a data directory is empty or truncated. The Control Plane does not
-# fsync these files, so a power cut soon after the host has joined can damage them.
-describe_damaged_credentials() {
-  local directory="$1"
-  local damaged
-  damaged=$(list_damaged_credential_files "${directory}") || return
-  if [[ -z "${damaged}" ]]; then return 0; fi
-  echo "the credentials in ${directory} are empty or incomplete (${damaged}), so the Control Plane cannot start here. A power cut soon after a join can cause this"
-}
-
-# Exits if ca.crt is the only damaged credential file. That case has a simple fix: copy the file from any other host.
-require_intact_ca_certificate() {
-  local directory="$1"
-  local damaged
-  damaged=$(list_damaged_credential_files "${directory}")
-  if [[ "${damaged}" == 'ca.crt' ]]; then
-    die 78 "${directory}/certificates/ca.crt is empty or incomplete" \
-      'copy certificates/ca.crt from another host of the cluster or from a backup archive, then run this script again'
-  fi
-}
-
-# Prints the names of the empty or truncated credential files in a data directory, separated by commas.
-list_damaged_credential_files() {
-  local directory="$1"
-  local file damaged=''
-  if ! has_generated_config "${directory}"; then return 0; fi
-  if is_file_truncated "${directory}/generated.config.json" '\}[[:space:]]*$'; then damaged='generated.config.json'; fi
-  for file in "${directory}"/certificates/{ca.crt,etcd-{user,server}.{crt,key}}; do
-    if is_file_truncated "${file}" '-----END [A-Z0-9 ]+-----'; then damaged+="${damaged:+, }${file##*/}"; fi
-  done
-  echo "${damaged}"
-}
-
-# Succeeds if a file is readable but cut short, which means that it lacks the given ending (a regular expression).
-is_file_truncated() {
-  local file="$1" ending="$2"
-  local text
-  [[ -r "${file}" ]] || return
-  IFS= read -rd '' text <"${file}" || true # stops at a NUL byte, which a power cut can leave in a file
-  [[ ! "${text}" =~ ${ending} ]]
-}
-
-# Exports the etcd credentials from a data directory for etcdctl. The password goes into the environment, because any
-# user can read a command line.
-load_credentials() {
-  local directory="$1"
-  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
-  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
-  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
-  export ETCDCTL_USER=''
-  if [[ ! -r "${directory}/generated.config.json" ]]; then return 1; fi
-  ETCDCTL_USER=$(jq -Rsr 'fromjson? | objects | select(.etcd_username and .etcd_password)
-    | "\(.etcd_username):\(.etcd_password)"' "${directory}/generated.config.json") || abort
-  [[ -n "${ETCDCTL_USER}" ]]
-}
-
-# ==== 3. Cluster ======================================================================================================
-# Clients for etcd and the Control Plane's API, and a temporary etcd for reading and editing etcd data while the Control Plane is stopped or has no quorum.
-# Credentials reach a client through its environment or a file, never as an argument.
-#
-# Sets: HOST_RECORDS, HOST_STATES, REGISTERED_HOSTS
-
-# == members.sh
-
-# Calls one of etcd's HTTP endpoints. These work without quorum, because they need only a client certificate. etcdctl
-# fails without quorum, because it must log in, and a login needs quorum.
-etcd_http_request() {
-  local seconds="$1"
-  http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
-}
-
-# Asks the etcd member at a client URL whether it has a leader. Prints yes, no, or silent if there is no usable answer.
-probe_etcd_has_leader() {
-  local client_url="$1" seconds="${2:-2}"
-  local health
-  health=$(etcd_http_request "${seconds}" "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") \
-    || is_http_or_network_error || return
-  case "${health}" in
-    *'"health":"true"'*) echo yes ;;
-    *'RAFT NO LEADER'*) echo no ;;
-    *) echo silent ;;
-  esac
-}
-
-# Prints the voting members that an etcd member knows of, separated by commas. This asks the peer port, which answers
-# even without a leader.
-get_known_voters() {
-  local peer_url="$1" seconds="${2:-5}"
-  etcd_http_request "${seconds}" --http1.1 "${peer_url}/members" \
-    | jq -ner 'input | map(select(.isLearner | not) | .name // "" | sub("^$"; "(unstarted)"))
-        | select(length > 0) | join(",")' 2>/dev/null
-}
-
-# Prints an etcd member's current revision, read from its /metrics endpoint.
-get_revision_from_metrics() {
-  local client_url="$1" seconds="${2:-5}"
-  etcd_http_request "${seconds}" "${client_url}/metrics" \
-    | awk '$1 == "etcd_debugging_mvcc_current_revision" { printf "%.0f\n", $2; found = 1 } END { exit !found }'
-}
-
-# Prints an etcd member's revision, read from its peer port. This works even if the member has had no leader since it
-# started. Its client port does not answer in that state.
-get_revision_from_peer_port() {
-  local peer_url="$1" seconds="${2:-${DEADLINE_ETCD}}"
-  etcd_http_request "${seconds}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
-    | jq -ne 'input.header.revision | numbers' 2>/dev/null
-}
-
-# Prints the state of a server, from the first of its addresses that answers:
-#   serving                          it has a leader
-#   running REVISION VOTERS LEADER   its etcd answers, but shows no leader. REVISION may be `unknown`. LEADER is `no`
-#                                    if etcd reported "no leader", or `silent` if only its peer port answers
-#   uninitialized                    it has no data
-#   unreachable                      no port accepts a connection, which does not prove that it is off
-#   unknown                          a port is open, but there is no usable answer
-# The default connection timeout, 1.3 s, leaves time for TCP to retransmit one lost packet.
-probe_server() {
-  local host="$1" seconds="${2:-1.3}"
-  local addresses="${ADDRESSES_OF["${host}"]}" address api_url client_url peer_url listening
-  # If this host's IP address has changed, its certificate may not cover the new one yet, so probe it on loopback.
-  if [[ "${host}" == "${HOST}" ]] && has_own_address_changed; then addresses='127.0.0.1'; fi
-  for address in ${addresses}; do
-    api_url=$(get_url_with_address "${API_URL_OF["${host}"]}" "${address}") || return
-    client_url=$(get_url_with_address "${CLIENT_URL_OF["${host}"]}" "${address}") || return
-    peer_url=$(get_url_with_address "${PEER_URL_OF["${host}"]}" "${address}") || return
-    listening=$(get_listening_endpoints "${seconds}" "${api_url}" "${client_url}" "${peer_url}") || return
-    if [[ -n "${listening}" ]]; then
-      probe_server_at_urls "${api_url}" "${client_url}" "${peer_url}" || return
-      return
-    fi
-  done
-  echo unreachable
-}
-
-# Does the work of probe_server for one address with an open port. If etcd has not said whether it has a leader, the API
-# is asked too, because it serves only with quorum.
-probe_server_at_urls() {
-  local api_url="$1" client_url="$2" peer_url="$3"
-  local state api_state='silent'
-  state=$(probe_etcd_member "${client_url}" "${peer_url}") || return
-  if [[ "${state}" == 'unknown' || "${state}" == *' silent' ]]; then api_state=$(probe_api "${api_url}" 2) || return; fi
-  case "${api_state}:${state}" in
-    serving:* | uninitialized:unknown) echo "${api_state}" ;;
-    *) echo "${state}" ;;
-  esac
-}
-
-# Prints the state of one etcd member: `serving`, `running ...` or `unknown`, as described for probe_server. Every script
-# of a recovery, and triage.sh, judges a member with this probe. `seconds` optionally limits each request.
-probe_etcd_member() {
-  local client_url="$1" peer_url="$2" seconds="${3:-}"
-  local has_leader voters revision
-  has_leader=$(probe_etcd_has_leader "${client_url}" "${seconds}") || return
-  if [[ "${has_leader}" == 'yes' ]]; then
-    echo serving
-  elif voters=$(get_known_voters "${peer_url}" "${seconds}"); then
-    if [[ "${has_leader}" == 'silent' ]] || ! revision=$(get_revision_from_metrics "${client_url}" "${seconds}"); then
-      revision=$(retry_once get_revision_from_peer_port "${peer_url}" "${seconds}") || revision='unknown'
-    fi
-    echo "running ${revision} ${voters} ${has_leader}"
-  else
-    echo unknown
-  fi
-}
-
-# Probes a server, and prints its name and state on one line, such as `host-2 serving`.
-describe_server() {
-  local seconds="$1" host="$2"
-  printf '%s ' "${host}"
-  probe_server "${host}" "${seconds}"
-}
-
-# == api.sh
-
-# Calls the Control Plane API. Takes a timeout in seconds, followed by curl's arguments.
-api_request() {
-  local seconds="$1"
-  http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
-}
-
-# Sends a GET request to the recovery host's API, and prints the response body. Fails on an HTTP error.
-api_get() {
-  local path="$1"
-  api_request 15 -f "${RECOVERY_API}${path}"
-}
-
-# Sends a GET request to the API, and prints the response as filtered by a jq program. If jq fails or prints nothing,
-# logs the reason and returns 22, which is curl's status for an HTTP error.
-api_query() {
-  local path="$1" jq_arguments=("${@:2}")
-  local body result status=0
-  body=$(api_get "${path}") || return
-  result=$(jq "${jq_arguments[@]}" <<<"${body}" 2>&1) || status=$?
-  if ! has_valid_answer '^[25] .*(jq: error \(at|parse error)|^1 .*(null|false)$|^4 $' "${status}" "${result}"; then
-    if ((status > 128)); then return "${status}"; fi
-    printf '%s\n' "${result}" >&2
-    return 1
-  fi
-  if ((status != 0)) || [[ -z "${result}" ]]; then
-    debug "Unexpected response to GET ${path}${result:+: ${result}}"
-    return 22
-  fi
-  printf '%s\n' "${result}"
-}
-
-# Prints the state of the API at a URL: serving, uninitialized (it belongs to no cluster yet), or silent (any other
-# answer, or none). /v1/version is not used for this, because it answers even without data or quorum.
-probe_api() {
-  local url="$1" seconds="${2:-5}"
-  local http_status
-  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || is_http_or_network_error \
-    || return
-  case "${http_status}" in
-    200) echo serving ;;
-    409) echo uninitialized ;;
-    *) echo silent ;;
-  esac
-}
-
-# Reads the list of hosts from the API, or fails. Sets HOST_RECORDS (the list as JSON), REGISTERED_HOSTS (the host IDs)
-# and HOST_STATES (a line ID STATE ORCHESTRATOR_ID ADDRESS... for each host).
-read_host_records() {
-  local answer
-  answer=$(api_query /v1/hosts -rc '.hosts | arrays
-    | ., (.[] | "\(.id) \(.status.state) \(.cohort.member_id) \(.peer_addresses // [] | join(" "))")') || return
-  # shellcheck disable=SC2034  # not every script reads HOST_RECORDS
-  HOST_RECORDS="${answer%%$'\n'*}" HOST_STATES=$(sed 1d <<<"${answer}") || abort
-  # shellcheck disable=SC2034  # not every script reads REGISTERED_HOSTS
-  REGISTERED_HOSTS=$(cut -d ' ' -f 1 <<<"${HOST_STATES}") || abort
-  detect_new_server_addresses "${HOST_STATES}"
-}
-
-# Succeeds if the Control Plane has a record of the host.
-is_registered() {
-  local host="$1"
-  is_listed "${host}" "${REGISTERED_HOSTS}"
-}
-
-# Prints `healthy` if all the given hosts are healthy, and otherwise the first problem. The API's word is not enough,
-# because it lists a dead host as healthy for another 30 s. So each host must also answer on its own API, or have sent a
-# heartbeat after the Unix time in the first argument.
-probe_health_of_hosts() {
-  local since="$1"
-  local statuses
-  statuses=$(api_query /v1/hosts -r '.hosts[] | "\(.id) \(.status.state) \(.status.updated_at)"') || return
-  query_each_in_parallel "${*:2}" probe_host_health "${since}" "${statuses}" | print_first_unhealthy_status
-}
-
-# Prints `healthy` if the API lists a host as healthy and the host shows signs of life. Otherwise prints the problem.
-probe_host_health() {
-  local since="$1" statuses="$2" host="$3"
-  local entry state updated_at reported api_state
-  entry=$(sed -n "s/^${host} //p" <<<"${statuses}") || return
-  read -r state updated_at <<<"${entry}"
-  if [[ "${state}" != 'healthy' ]]; then
-    echo "${host} is ${state:-not listed}"
-  elif reported=$(date -d "${updated_at}" +%s) && ((reported > since)); then
-    echo healthy
-  else
-    api_state=$(probe_api "${API_URL_OF["${host}"]:-}" 3) || return
-    if [[ "${api_state}" == 'serving' ]]; then echo healthy; else echo "${host} has not reported since ${updated_at}"; fi
-  fi
-}
-
-# Reads one health status per line, and prints the first unhealthy status. If there is none, prints `healthy`.
-print_first_unhealthy_status() { awk '$0 != "healthy" && first == "" { first = $0 } END { print first == "" ? "healthy" : first }'; }
-
-# ==== 13. Hosts =======================================================================================================
-# Lets a new or emptied machine join the cluster as a host, after any data of its dropped instances has been moved
-# aside. This also works in a cluster that has kept its quorum.
-
-# == join.sh
-
-# Succeeds if the restored cluster lists a host as healthy, and that host serves the API.
-has_joined() {
-  local host="$1" api_url="$2"
-  local api_state
-  [[ $'\n'"${HOST_STATES}" == *$'\n'"${host} healthy "* ]] || return
-  api_state=$(probe_api "${api_url}") || abort
-  [[ "${api_state}" == 'serving' ]]
-}
-
-# ==== 4. Service ======================================================================================================
-
-# == swarm/placement.sh
-
-# Prints the state of the Swarm node that a service runs on, such as ready or down.
-probe_service_node_state() {
-  local service="$1"
-  local node task
-  node=$(docker_once service inspect "${service}" | jq -r '[.[0].Spec.TaskTemplate.Placement.Constraints[]?
-    | capture("^ *node.(id|hostname) *== *(?<node>[^ ]+)").node] | last // empty') || return
-  if [[ -z "${node}" ]]; then # the service is placed by a node label, so use its latest task's node
-    task=$(docker_once service ps -q "${service}" | sed -n 1p) || return
-    node=$(docker_once inspect "${task}" | jq -r '.[0].NodeID // empty') || return
-  fi
-  probe_swarm_node_state "${node}"
-} 2>/dev/null
-
-# Prints the state of a Swarm node, such as ready or down.
-probe_swarm_node_state() {
-  local node="$1"
-  docker_once node inspect --format '{{.Status.State}}' "${node:-none}" | grep .
-} 2>/dev/null
-
-# Looks for a ready Swarm node at one of a host's addresses, and prints `ready as NODE_ID`. If there is none, prints the
-# state of the node on which the host's service is placed.
-probe_client_swarm_node() {
-  local host="$1"
-  local address ip_addresses node
-  ip_addresses=$(for address in ${ADDRESSES_OF["${host}"]}; do get_ip_addresses "${address}" || return; done) || return
-  node=$(probe_swarm_nodes | jq -nr --arg addresses "${ip_addresses}" 'input
-    | map(select(.Status | .State == "ready" and (.Addr | IN($addresses | splits("\n")))))
-    | max_by(.CreatedAt).ID | strings') || return
-  if [[ -n "${node}" ]]; then echo "ready as ${node}"; else probe_service_node_state "${SERVICE_OF["${host}"]}"; fi
-}
-
-# Succeeds if a host's replacement machine has joined the Swarm, but the host's service is still pinned to the old node.
-has_replacement_swarm_node() {
-  local host="$1"
-  local pinned state
-  pinned=$(with_timeout 3 'docker' service inspect "${SERVICE_OF["${host}"]}" 2>/dev/null | jq -r '
-    .[0].Spec.TaskTemplate.Placement.Constraints[]? | capture("^ *node.id *== *(?<id>[^ ]+)").id') || return 1 # not a manager
-  state=$(probe_client_swarm_node "${host}") || return 1 # the host has neither a new nor an old Swarm node
-  [[ -n "${pinned}" && "${state}" == 'ready as '* && "${state##* }" != "${pinned}" ]]
-}
-
-# Succeeds if the Swarm lists a host's old node as ready, which shows that the host's original machine is up. Prints
-# that evidence as a phrase for an error message.
-describe_if_machine_ready() {
-  local host="$1"
-  local state
-  state=$(probe_service_node_state "${SERVICE_OF["${host}"]:-none}") || return # needs a Swarm manager with quorum
-  [[ "${state}" == 'ready' ]] && echo 'its old node is ready in the Swarm'
-}
-
-# == swarm/docker.sh
-
-# Runs a Docker command without retries, for probes. The timeout allows for Docker's 20 s wait for a Swarm leader.
-docker_once() { with_timeout 30 'docker' "$@"; }
-
-# Prints a value from the cached output of "docker info". The argument is a jq filter.
-get_docker_info() {
-  local filter="$1"
-  jq -r "${filter} // empty" <<<"${DOCKER_INFO}"
-}
-
-# Prints a Swarm service's replica count. Gives up after 3 s, rather than wait for the Swarm to find a leader.
-probe_replicas() {
-  local service="$1"
-  with_timeout 3 'docker' service inspect "${service}" | jq -ne 'input[0].Spec.Mode.Replicated.Replicas | numbers'
-} 2>/dev/null
-
-# Prints all Swarm nodes as a JSON array. Unlike get_swarm_nodes, this does not retry while the Swarm has no leader.
-probe_swarm_nodes() {
-  local listing
-  local -a ids
-  listing=$(docker_once node ls --quiet) || return
-  mapfile -t ids <<<"${listing}"
-  docker_once node inspect "${ids[@]}"
-} 2>/dev/null
-
-# Prints `elected` if the Swarm has a leader, and otherwise `none`. Without a leader, "docker node ls" fails or hangs.
-probe_swarm_leader() {
-  local error status=0
-  local leaderless='does not have a leader|no elected cluster leader|deadline ?exceeded|code = (unavailable|canceled)'
-  local no_manager='not a swarm manager|swarm is encrypted|certificates have expired'
-  error=$(docker_once node ls --quiet 2>&1 >/dev/null) || status=$?
-  if ! has_valid_answer "^124 |^1 .*(${leaderless}|${no_manager})" "${status}" "${error}"; then
-    printf '%s\n' "${error}" >&2
-    return "${status}"
-  fi
-  if ((status == 0)); then echo elected; else echo none; fi
+# Terminates the latest job's whole process group, because older releases of uutils' timeout leave their program running.
+# Trusted: it signals only processes that this script has started.
+stop_latest_job_and_exit() {
+  kill -- "$!" "-$!" 2>/dev/null || true
+  exit 130
 }
 
 # ==== 10. Databases ===================================================================================================
@@ -2957,23 +2092,8 @@ probe_swarm_leader() {
 # == records.sh
 # Reads what etcd stores about databases. Each node of a database is one Patroni cluster, which Patroni calls a scope.
 
-die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD:-}}" 'run this script again in a minute'; }
-
-# Prints the databases' state in etcd as one JSON object (see jq_decode_records), or exits. It has the recovery's keys,
-# Patroni's keys and the Control Plane's instances, all at one revision. Arguments are further key prefixes to read.
-# The first attempt assumes that the Control Plane's keys begin with KEY_ROOT, which is usually empty. Their real prefix
-# is looked up only if that attempt fails, because the lookup costs another etcd login.
-# shellcheck disable=SC2120  # most callers need no further prefix
-read_etcd_database_state() {
-  local records root
-  if ! records=$(read_etcd_state_under_key_root "${KEY_ROOT:-}" "$@" 2>/dev/null); then
-    root=$(retry_once get_etcd_key_prefix) || die_etcd_unreadable
-    records=$(read_etcd_state_under_key_root "${root}" "$@") || die_etcd_unreadable
-  fi
-  printf '%s\n' "${records}"
-}
-
 # Reads the keys for read_etcd_database_state in one etcd transaction. Fails if `root` is not the right key prefix.
+# Trusted: its transaction consists only of `get` requests.
 read_etcd_state_under_key_root() {
   local root="$1" prefixes=("/hosts/${HOST}" /instances/ "${@:2}")
   local requests response values value
@@ -2987,498 +2107,14 @@ read_etcd_state_under_key_root() {
   done | jq_decode_records -nce --arg root "${root}" /dev/fd/4 - 4<<<"${response}"
 }
 
-# ==== 3. Cluster ======================================================================================================
-
-# == etcd-client.sh
-
-# Runs etcdctl with the default timeout.
-etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
-
-# Runs etcdctl with a timeout in seconds. On failure, saves etcdctl's arguments and the calling line numbers in a file.
-# exit_after_failed_query uses that file to name the failed request.
-etcdctl_within() {
-  local seconds="$1"
-  local limit status=0
-  seconds=$(add_time_for_name_lookup "${seconds}") || return
-  limit="$((seconds * ${WAIT_FACTOR:-1}))s"
-  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${limit}" --command-timeout "${limit}" "${@:2}" || status=$?
-  if ((status != 0)) && [[ -n "${SCRATCH:-}" ]]; then
-    printf '%s\n' "${BASH_LINENO[*]}" "${*:2}" >"${SCRATCH}/failed-etcd-request"
-  fi
-  return "${status}"
-}
-
-# Adds 10 s to a timeout if etcdctl's endpoint is a host name. The name lookup counts towards etcdctl's timeout, and
-# takes 5 s for each dead name server.
-add_time_for_name_lookup() {
-  local seconds="$1"
-  if [[ "${ETCDCTL_ENDPOINTS:-}" =~ //[0-9.-]*[A-Za-z][^/:]*:[0-9]+$ ]]; then seconds=$((seconds + 10)); fi
-  echo "${seconds}"
-}
-
-# Prints the prefix of all the Control Plane's etcd keys (its etcd_key_root), which is usually empty. To find the
-# prefix, this searches for the key that ends in /hosts/HOST.
-get_etcd_key_prefix() {
-  local suffix="/hosts/${HOST}"
-  local key
-  key=$(etcdctl_timed get --keys-only "${suffix}") || return
-  if [[ -z "${key}" ]]; then
-    key=$(etcdctl_timed get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
-  fi
-  printf '%s\n' "${key%"${suffix}"}"
-}
-
-# Prints the Control Plane's value for an etcd key such as /databases/ID, or nothing. Decompresses large values.
-get_control_plane_etcd_value() {
-  local key="$1"
-  local root
-  root="${KEY_ROOT-$(get_etcd_key_prefix)}" || return
-  etcdctl_timed get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
-}
-
-# ==== 10. Databases ===================================================================================================
-
-# == decode-records.jq
-
-# Turns the raw etcd keys that read_etcd_database_state has fetched into one JSON object. The object has Patroni's keys,
-# the instances, and a field for each folder of keys below plan-recovery/.
-# The first input is etcd's response. Each further input maps a gzipped value in that response to its contents.
-# Prints nothing if $root is not the Control Plane's key prefix.
-jq_decode_records() {
-  jq '
-    [input.responses[].Response[].kvs[]?] as $entries | ([inputs] | add) as $contents
-    | $entries | map({key: (.key | @base64d), value: (.value // "" | $contents[.] // (@base64d | (fromjson? // .)))})
-    | def below($prefix): map(select(.key | startswith($prefix)) | .key |= ltrimstr($prefix)) | from_entries;
-      select(below("\($root)/hosts/") != {})
-    | {recovery: (from_entries["plan-recovery"] // ""), incident: (from_entries["plan-recovery/incident"] // ""),
-      patroni: below("/patroni/"), resources: below("\($root)/resource_state/"),
-      instances: [below("\($root)/instances/")[] | {id: .instance_id, host: .host_id, database: .database_id,
-        scope: "\(.database_id):\(.node_name)", created_at}]}
-      + ([("accepted baselines cleared holds losses promotions quarantine removed repairs restore retired schemas",
-          "set-up timelines verdicts warnings" | . / " ")[]
-        as $folder | {($folder): below("plan-recovery/\($folder)/")}] | add)
-    # Keep a quarantine only if the `created_at` saved with it matches the instance'\''s. An instance that was
-    # removed and added again has the same id, but must not inherit the old quarantine.
-    | .quarantine as $records | .quarantine = [.instances[] | ($records[.id] | values) as $record
-      | select($record.created_at == .created_at) | . + $record]' "$@"
-}
-
-# ==== 23. The next step ===============================================================================================
-# recover.sh puts all that it has observed into one JSON document. These jq programs choose the next step from that
-# document, and render the progress, the summary and the exit status. They read nothing else, and change nothing.
-
-# == summarize-records.jq
-
-# Summarizes the recovery's records in etcd for recover.sh. Reads the result of read_etcd_database_state, and prints
-# five fields, separated by semicolons:
-#   1   the held database nodes, whose promotion is blocked
-#   2   the hosts on which a Patroni seems to run
-#   3   the ID of the latest recovery
-#   4   the value of the key plan-recovery/incident, which says how far that recovery has come
-#   5   HOST=STATE for each server whose backup timers have a recorded state: see save_timer_state
-jq_summarize_records() {
-  jq '
-    .patroni as $keys
-    | [(.holds | keys), ([.instances[] | select($keys["\(.scope)/members/\(.id)"]).host] | unique), [.recovery], [.incident],
-      [.["set-up"] | to_entries[] | "\(.key)=\(.value)"]]
-    | map(join(" ")) | join(";")' "$@"
-}
-
-# ==== 5. State ========================================================================================================
-
-# == run-directory.sh
-# Each recovery has a directory on each host, RUN_DIR. These functions choose it and create it.
-
-# Succeeds if the named file exists in RUN_DIR. To learn how far a recovery has come, use get_recovery_state instead.
-has_recovery_file() {
-  local name="$1"
-  [[ -e "${RUN_DIR}/${name}" ]]
-}
-
-# Succeeds if this bundle may continue the recovery with the given ID. The recovery must have begun on RECOVERY_HOST,
-# with this bundle or with one that differs only in its timeouts. Such bundles have different IDs (PLAN), so they are
-# recognized by PLAN_FAMILY: a digest that ignores timeouts, and is part of every new recovery ID.
-is_recovery_of_this_bundle() {
-  local recovery_id="$1"
-  [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ ]] \
-    || [[ "${recovery_id}" =~ ^"${CLUSTER}-${RECOVERY_HOST}"-[0-9a-f]+-[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
-}
-
-# Succeeds if the recovery with the given ID was begun with another bundle, whichever its recovery host is.
-is_recovery_of_other_bundle() {
-  local recovery_id="$1"
-  [[ -n "${recovery_id}" && "${recovery_id}" != *-"${RUN_DIGEST}"-* && "${recovery_id}" != *."${PLAN_FAMILY}"* ]]
-}
-
-# Prints how the operator can recognize the bundle that began a recovery. The argument is the recovery's name or ID.
-describe_bundle_of_recovery() {
-  local without_number="${1%-*}"
-  echo "the bundle whose recover.sh contains ${without_number##*-}"
-}
-
-# Lets a bundle that was recompiled with other timeouts continue the current recovery. Sets PLAN, this bundle's ID, to
-# the ID of the bundle that began the recovery, because the recovery's directory is named after that ID.
-use_bundle_id_of_current_recovery() {
-  local directory
-  directory=$(get_current_recovery_dir plan-recovery)
-  if [[ "${directory}" =~ -[0-9]+$ ]] && is_recovery_of_this_bundle "$(<"${directory}/id")"; then
-    directory="${directory##*/}"
-    PLAN="${directory%-*}"
-  fi
-}
-
-# Sets RUN_DIR to this bundle's highest-numbered recovery directory, plan-recovery/PLAN-N. If none exists, N is 1.
-select_latest_recovery_dir() {
-  local directory latest=1
-  use_bundle_id_of_current_recovery
-  for directory in "plan-recovery/${PLAN}"-*; do
-    if [[ "${directory#"plan-recovery/${PLAN}-"}" =~ ^[1-9][0-9]*$ ]] && ((BASH_REMATCH[0] > latest)); then
-      latest="${BASH_REMATCH[0]}"
-    fi
-  done
-  RUN_DIR="plan-recovery/${PLAN}-${latest}"
-}
-
-# Sets RUN_DIR to the directory of this host's most recent recovery. If another bundle began that recovery, or if there
-# is none, uses the highest-numbered recovery directory of this bundle instead.
-select_current_recovery_dir() {
-  use_bundle_id_of_current_recovery
-  RUN_DIR=$(get_current_recovery_dir plan-recovery)
-  if [[ "${RUN_DIR}" != "plan-recovery/${PLAN}"-* ]]; then select_latest_recovery_dir; fi
-}
-
-# Succeeds if phase 4 was interrupted before it allowed this host's Control Plane to start. No other server can have
-# joined by then, so running phase 4 again is enough. No new recovery is needed.
-is_phase_4_interrupted() {
-  if ! is_recovery_in_state started || ! has_recovery_file id || has_finished_phase_4; then return 1; fi
-  [[ ! -d "${RUN_DIR%/*}/joined/$(<"${RUN_DIR}/id")" ]]
-}
-
-has_finished_phase_4() { has_recorded_step start; }
-
-# Extracts the recovery host from a recovery's name or ID, which has the form CLUSTER-HOST-DIGEST-N[.SUFFIX].
-get_host_of_recovery() {
-  local without_cluster="${1#"${CLUSTER}-"}"
-  printf '%s\n' "${without_cluster%-*-*}"
-}
-
-# ==== 13. Hosts =======================================================================================================
-
-# == set-up.sh
-# Remembers which servers are set up for the next incident, with backups, monitoring and, on systemd, the start guard.
-#
-# Problem: that set-up consists of files on the server. A replacement machine lacks them, and no other host can tell.
-# Rule: the etcd key plan-recovery/set-up/HOST has each server's state:
-#   installed   the install-timer script has run on HOST
-#   removed     that script has run with --remove
-#   pending     HOST was set up, but has left the cluster. The script has not succeeded on the new machine yet
-# Reason: a cluster that was never set up has no such key, so a recovery installs nothing that its owner has not chosen.
-
-has_backup_timer() { [[ -e "/etc/systemd/system/plan-${CLUSTER}-${HOST}-snapshot.timer" ]]; }
-
-# Succeeds if this server should have backup and monitoring timers, but still lacks them. The argument `state` is the
-# value of the etcd key plan-recovery/set-up/HOST. A recovery host on a new machine lacks the timers although its state
-# is `installed`. That host was restored from a backup, so no removal has set its state to `pending`.
-is_missing_timers() {
-  local state="$1"
-  [[ "${state}" == 'pending' ]] || { [[ "${state}" == 'installed' ]] && ! has_backup_timer; }
-}
-
-# ==== 22. The table of nodes ==========================================================================================
-# Tells the operator which applications can write: whether each database node is writable, read-only or down, where its
-# primary and replicas run, and what it waits for. Reads Patroni's keys in etcd, or else asks the Patronis on this host.
-
-# == nodes.sh
-
-# Prints a JSON array with an object for each database node: see jq_list_nodes. The argument `records` is the result of
-# read_etcd_database_state. `silent_hosts` lists the hosts whose machines do not answer. Patroni's keys outlive such a
-# host by 30 s, and a restore renews them.
-list_nodes() {
-  local records="$1" silent_hosts="$2"
-  jq_list_nodes -c --arg silent "${silent_hosts}" --arg planned_retirements "${PLANNED_RETIREMENTS}" <<<"${records}"
-}
-
-# Like list_nodes, but without etcd, and so only for the nodes that have an instance on this host.
-list_local_nodes() (
-  local data_directory="$1"
-  local instances
-  if [[ -d "${data_directory}" ]]; then cd -- "${data_directory}"; fi
-  instances=$(list_local_instances)
-  if [[ -z "${instances}" ]]; then echo '[]' && return; fi
-  query_each_in_parallel "${instances// /,}" describe_local_instance | jq_list_local_nodes -Rnc --arg host "${HOST}"
-)
-
-# Prints "NODE ANSWER" for an instance on this host. ANSWER is what its Patroni says, `{}` if that Patroni is not
-# running, or nothing if it could not be asked. The argument is NODE,INSTANCE,PORT.
-describe_local_instance() {
-  local entry="$1"
-  local scope instance port answer status=0 refused=7
-  IFS=, read -r scope instance port <<<"${entry}"
-  answer=$(request_local_patroni "${instance}" "http://127.0.0.1:${port}/patroni" 2>/dev/null) || status=$?
-  if ((status == refused)); then answer='{}'; fi
-  echo "${scope} ${answer//$'\n'/ }"
-}
-
-# == list-nodes.jq
-
-# Reads the result of read_etcd_database_state, and prints an array with an object for each database node:
-#   node               DATABASE:NODE
-#   state              writable, read-only or down
-#   primary, replicas  the hosts on which those run
-#   waits_for          what the node needs before it accepts writes, in words, or null
-#   awaited_hosts      the hosts that the node needs for that
-#   is_dropped         whether the node has no instance, but is to get one again
-# $silent lists the hosts that are off.
-jq_list_nodes() {
-  jq '
-    # Orders the names of hosts, nodes, instances and databases as people expect, with n2 before n10. In bash, sort -V
-    # does the same.
-    def natural_key: [[strings | scan("[0-9]+|[^0-9]+") | if test("^[0-9]") then tonumber else . end], .];
-    def unique_names: unique_by(natural_key);
-
-    def hosts: map(.host) | unique_names;
-    def outage($state; condition; waits_for): select(condition) | {$state, waits_for: waits_for};
-
-    . as $records | .patroni as $keys
-    | [.incident / " " | .[] | (. / "=") | select(length == 2)[0]] as $given_up
-    | def add_member: $keys["\(.scope)/members/\(.id)"] as $member
-        | . + {is_running: ($member.state == "running" and (IN(.host; $silent | scan("[^, \n]+")) | not)),
-          is_primary: ($member.role | IN("primary", "master"))};
-
-      # Describes a node from its instances. The first outage that applies is reported.
-      def describe_node: .[0] as {$scope, $database} | map(select(.is_running)) as $running
-        | ($running | map(select(.is_primary)) | sort_by(.id != $keys["\($scope)/leader"])[0]) as $primary
-        | (map(select(.is_running | not)) | hosts) as $absent
-        | ($absent - $given_up - ($records.removed[$database].lost_hosts // [])) as $awaited
-        | (if $running == [] then "down" else "read-only" end) as $without_primary
-        | {node: $scope, primary: $primary.host, replicas: ($running - [$primary] | hosts), awaited_hosts: []} + first(
-          outage("down"; IN(($scope / ":")[1]; $records.removed[$database].closed[]?); "its copy to be verified"),
-          outage("read-only"; $primary and $records.promotions[$scope].read_only[0]; "its promotion to be finished"),
-          outage("read-only"; $running == [$primary] and ($keys["\($scope)/config"] | .synchronous_mode and .synchronous_mode_strict);
-            "a synchronous standby") + {awaited_hosts: $awaited},
-          outage("writable"; $primary; null),
-          outage($without_primary; $awaited != []; "its instance on \($awaited | join(", "))") + {awaited_hosts: $awaited},
-          outage("down"; $running == []; "the removal of \($absent | join(", "))"),
-          outage("read-only"; $records.holds[$scope]; "a promotion by recover.sh"),
-          outage("read-only"; true; "Patroni to elect a primary"));
-
-      # Lists the nodes that a removal has dropped, or whose database was deleted to be restored.
-      def list_dropped_nodes:
-        (.restore | to_entries[] | {node: "\(.key):\(.value.request.spec.nodes[].name)", waits_for: "its database to be restored"}),
-        ((.instances | map(.database) | unique[]) as $database | .removed[$database].hosts // {} | to_entries[]
-          | .key as $host | select(IN($host; $records.retired | keys[], ($planned_retirements / ",")[]) | not)
-          | .value.nodes[]? | select(IN(.host_ids[]; $host))
-          | {node: "\($database):\(.name)", waits_for: "a new copy on \($host)"});
-
-      [(.instances | map(add_member) | group_by(.scope)[] | describe_node + {is_dropped: false}),
-        (list_dropped_nodes + {state: "down", primary: null, replicas: [], awaited_hosts: [], is_dropped: true})]
-    | group_by(.node | natural_key) | map(first)' "$@"
-}
-
-# ==== 6. Quorum =======================================================================================================
-# Decides whether quorum is lost. A recovery never begins beside a cluster that can elect a leader. A server that does
-# not answer may only be cut off, so it does not count as lost unless the operator confirms that it is fenced.
-
-# == starting.sh
-# After a reboot, a server of a restored cluster takes a while to serve again. These functions wait for it, so that a
-# slow start is not mistaken for another loss of quorum.
-
-# Waits while this server's Control Plane is starting after a recovery. Succeeds if its API comes up.
-wait_for_local_control_plane() {
-  local directory state damage
-  if ! is_one_of "${HOST}" "${SERVERS[@]}" || [[ -n "${OPTIONS[--from]:-}" ]]; then return 1; fi
-  directory=$(get_current_recovery_dir "${DATA_DIR_OF["${HOST}"]}/plan-recovery") || abort
-  state=$(get_recovery_state "${directory:-/nonexistent}") || abort
-  is_one_of "${state}" started finished cleared rejoined && load_credentials "${DATA_DIR_OF["${HOST}"]}" || return
-  damage=$(describe_damaged_credentials "${DATA_DIR_OF["${HOST}"]}") || abort
-  [[ -z "${damage}" ]] || return
-  if ! poll_until "${DEADLINE_API}" "the Control Plane of ${HOST} to start" 'serving|down' probe_local_control_plane_start; then
-    require_machine_up "${SERVICE_OF["${HOST}"]}" || abort
-    return 1
-  fi
-  [[ "${LAST_STATE}" == 'serving' ]]
-}
-
-# Prints the state of this server's Control Plane: `serving`, `starting` or `down`. `down` means that waiting is
-# useless, for example because too few voting members are running.
-probe_local_control_plane_start() {
-  local has_leader api_state='silent' voters
-  has_leader=$(probe_etcd_has_leader "${CLIENT_URL_OF["${HOST}"]}") || return
-  if [[ "${has_leader}" != 'no' ]]; then api_state=$(probe_api "${API_URL_OF["${HOST}"]}" 2) || return; fi
-  if [[ "${api_state}" == 'serving' ]]; then
-    echo serving
-  elif [[ "${api_state}" == 'uninitialized' ]]; then
-    echo down
-  elif [[ "${has_leader}" == 'yes' ]]; then
-    echo starting
-  elif voters=$(get_known_voters "${PEER_URL_OF["${HOST}"]}"); then
-    probe_quorum_of_running_voters "${voters}"
-  else
-    probe_service_starting_or_down "${SERVICE_OF["${HOST}"]}"
-  fi
-}
-
-# Prints `starting` if a majority of these voting members is running, and so can elect a leader. Otherwise `down`.
-probe_quorum_of_running_voters() {
-  local voters="$1"
-  local voter running
-  local -a peer_urls=()
-  for voter in ${voters//,/ }; do peer_urls+=("${PEER_URL_OF["${voter}"]:-}"); done
-  running=$(get_listening_endpoints 0.3 "${peer_urls[@]}" | wc -l) || return
-  if ((2 * running > ${#peer_urls[@]})); then echo starting; else echo down; fi
-}
-
-# ==== 5. State ========================================================================================================
-
-# == progress.sh
-# Works out how far a recovery has come on this host, from its record of finished steps.
-# Two facts count even if the record lacks them: the original data has been set aside, and the start guard is open. A
-# power cut can come between a change and its line in the record, and the record may have been deleted by accident.
-
-# Prints the state of the recovery in a directory. That is its stage (see get_recovery_stage), or one of these:
-#   quorum-intact   the recovery only replaces hosts of a cluster that has kept its quorum, so nothing was restored
-#   superseded      a later recovery has begun
-#   rolling-back    a rollback has begun
-#   rolled-back     the rollback has finished
-get_recovery_state() {
-  local RUN_DIR="$1"
-  local -A RECORDED
-  load_step_record || return
-  if [[ -n "${RECORDED['quorum-intact']:-}" ]]; then
-    echo quorum-intact
-  elif [[ -n "${RECORDED[superseded]:-}" ]]; then
-    echo superseded
-  elif [[ -n "${RECORDED[undo]:-}" || "${RUN_DIR##*/}" == *.undone* ]]; then
-    echo rolled-back
-  elif [[ -e "${RUN_DIR}/undone" ]]; then
-    echo rolling-back
-  else
-    get_recovery_stage "${RUN_DIR}"
-  fi
-}
-
-# Prints the furthest stage that the recovery in a directory has reached, even if it was rolled back or superseded.
-#   on the recovery host   none, begun, restored, started (the restored cluster may have accepted writes), finished
-#   on any other host      none, begun, cleared (the host has set its old etcd data aside), rejoined
-get_recovery_stage() {
-  local RUN_DIR="$1"
-  local -A RECORDED
-  load_step_record || return
-  if [[ -n "${RECORDED[verify]:-}" ]]; then
-    echo finished
-  elif [[ -n "${RECORDED[started]:-}${RECORDED[start]:-}" ]] || has_allowed_restored_etcd_start "${RUN_DIR}"; then
-    echo started
-  elif [[ -n "${RECORDED[reattach]:-}${RECORDED[join]:-}" ]] \
-    || [[ -n "${RECORDED['client-clear']:-}${RECORDED['client-restart']:-}" ]]; then
-    echo rejoined
-  elif [[ -n "${RECORDED[cleared]:-}" ]]; then
-    echo cleared
-  elif [[ -n "${RECORDED[restore]:-}${RECORDED[rewrite]:-}" || -e "${RUN_DIR}/before/etcd" ]]; then
-    echo restored
-  elif [[ -n "${RECORDED[prepare]:-}" ]] || has_any_file "${RUN_DIR}"/{id,before}; then
-    echo begun
-  else
-    echo none
-  fi
-}
-
-# Succeeds if this is the recovery host, and phase 4 has allowed its Control Plane to start. Two things must exist:
-#   joined/RECOVERY_ID   the directory that the start guard requires. Phase 4 creates it, but so does a rejoining host
-#   source               a file that only the recovery host has
-has_allowed_restored_etcd_start() {
-  local directory="$1"
-  [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
-}
-
-# Prints the directory of the latest recovery under plan-recovery/, whichever bundle began it, or nothing. Recoveries
-# are compared by modification time, because their numbers restart at 1 on a rebuilt recovery host.
-get_current_recovery_dir() {
-  local parent="$1"
-  local RUN_DIR current=''
-  local -A RECORDED
-  for RUN_DIR in "${parent}"/*-[0-9]*; do # avoids snapshots/, which may be a network mount that hangs
-    if [[ ! -e "${RUN_DIR}/id" ]]; then continue; fi
-    load_step_record || return
-    if [[ -n "${RECORDED[superseded]:-}" ]]; then continue; fi
-    if [[ -z "${current}" || "${RUN_DIR}/id" -nt "${current}/id" ]]; then current="${RUN_DIR}"; fi
-  done
-  printf '%s\n' "${current}"
-}
-
-# Succeeds if the recovery in RUN_DIR is in one of these states.
-is_recovery_in_state() {
-  local state
-  state=$(get_recovery_state "${RUN_DIR}") || abort
-  is_one_of "${state}" "$@"
-}
-
-# Succeeds if the recovery in RUN_DIR cannot be continued: it was rolled back or superseded, or restored nothing.
-is_recovery_abandoned() { is_recovery_in_state rolling-back rolled-back superseded quorum-intact; }
-
-# == steps.sh
-# The record of finished steps: the file `steps` in a recovery's directory. It lets an interrupted script continue.
-# Each line is `STEP TIME [RESULT]`, or `STEP forgotten` if the step has to run again. A later line replaces an earlier
-# one. A script that finishes is recorded under the name of its job, such as `restore`.
-
-# Succeeds if the record has the given step.
-has_recorded_step() {
-  local name="$1"
-  local -A RECORDED
-  load_step_record || abort
-  [[ -n "${RECORDED["${name}"]:-}" ]]
-}
-
-# Reads the record in RUN_DIR into RECORDED, which maps each step to `TIME [RESULT]`. The caller declares that array.
-load_step_record() {
-  local name='' entry
-  RECORDED=()
-  load_steps_of_earlier_release || return
-  if [[ ! -e "${RUN_DIR}/steps" ]]; then return 0; fi
-  # bash takes a read error for the end of the file, so cat has to tell the two apart.
-  if ! read -r _ 2>/dev/null <"${RUN_DIR}/steps"; then cat -- "${RUN_DIR}/steps" >/dev/null || return; fi
-  while read -r name entry || [[ -n "${name}" ]]; do
-    case "${entry}" in
-      '') ;; # a power cut has torn this line
-      [0-9]*) RECORDED["${name}"]="${entry}" ;;
-      *) RECORDED["${name}"]='' ;;
-    esac
-  done <"${RUN_DIR}/steps"
-}
-
-# Earlier releases left one file for each step, such as 05-remove-host-2-on-host-1.sh.done. Adds those steps to RECORDED.
-load_steps_of_earlier_release() {
-  local file name
-  local -A new_name_of=([clear]='client-clear' [restart]='client-restart' ['start-clients']='clients'
-    [returned]='reattach' [closed]='verify')
-  for file in "${RUN_DIR}"/{*.sh.done,started,cleared,joining,returned,closed,superseded,quorum-intact} \
-    "${RUN_DIR}"/{new-machine,new-node,deploying,from-backup}; do
-    if [[ ! -e "${file}" ]]; then continue; fi
-    name="${file##*/}"
-    if [[ "${name}" =~ ^([0-9]+-)?(.+)-on-"${HOST:-}"\.sh\.done$ ]]; then name="${BASH_REMATCH[2]}"; fi
-    RECORDED["${new_name_of["${name}"]:-${name}}"]=$(get_modification_time "${file}") || return
-  done
-}
-
 # ==== 4. Service ======================================================================================================
+# This machine's identity and credentials, and how its Control Plane is stopped and started. Each orchestrator has its
+# own version of these functions, and a script has only one, so later modules need not tell them apart.
+#
+# Sets: ETCDCTL_CACERT, ETCDCTL_CERT, ETCDCTL_KEY, ETCDCTL_USER, HOST, HOST_OF_SCRIPT, INCLUDED_HOSTS, LISTED_FILES,
+#   PLAN, PREPARE_SCRIPT, RECOVERY_API, RECOVERY_ETCD, RECOVERY_HOST, RECOVERY_MANAGER, REJOIN_ADVICE
 
 # == swarm/starting.sh
-
-# Prints `starting` if a Swarm service is running or about to run, and otherwise `down`. A Swarm without a leader starts
-# no service. Even so, this prints `starting` in the first 45 s after Docker starts, because a leader may yet be found.
-probe_service_starting_or_down() {
-  local service="$1"
-  local containers replicas docker_start now state='down'
-  containers=$(docker_once ps --quiet --filter "label=com.docker.swarm.service.name=${service}") || containers=''
-  if [[ -n "${containers}" ]]; then
-    state='starting'
-  elif replicas=$(probe_replicas "${service}"); then
-    if ((replicas > 0)); then state='starting'; fi
-  elif [[ -e /run/docker.pid ]]; then
-    docker_start=$(get_modification_time /run/docker.pid) && now=$(date +%s) || return
-    if ((now >= docker_start && now - docker_start < 45 * WAIT_FACTOR)); then state='starting'; fi
-  fi
-  echo "${state}"
-}
 
 # Exits if the Swarm lists this machine as down, because Swarm starts no service on such a node. After a reboot, a
 # manager's node can stay down although Docker is running and the Swarm has a leader.
@@ -3493,300 +2129,12 @@ require_machine_up() {
 }
 
 # ==== 5. State ========================================================================================================
-
-# == incident.sh
-# The etcd key plan-recovery/incident tells every host how far the recovery has come. It has one of these values:
-#   open HOST=ACTION...               the hosts have not been verified since the restore or the last removal. ACTION is
-#                                     the operator's decision to replace or retire that host: see decisions.sh
-#   checked                           the hosts have passed verification, but the databases have not yet
-#   verified HOST... repair:DATABASE  verification has finished with these hosts in the cluster. Each database that is
-#                                     listed with `repair:` needs a repair, or has a risk that nobody has accepted
-
-get_recovery_status_from_etcd() { etcdctl_timed get --print-value-only plan-recovery/incident; }
-
-save_recovery_status_to_etcd() {
-  local record="$1"
-  # Change: etcdctl put plan-recovery/incident ...
-  run etcdctl_timed put plan-recovery/incident "${record}"
-}
-
-# Succeeds if the cluster has been verified, and no restore or change of hosts has happened since. The argument is the
-# value of the etcd key plan-recovery/incident.
-is_cluster_verified() {
-  local record="$1"
-  has_same_items "${record%% repair:*}" "verified ${REGISTERED_HOSTS//$'\n'/ }"
-}
-
-# Succeeds if losing the given hosts (separated by commas) begins a new incident, because the previous one has ended with
-# a verification that these hosts have passed. `record` is the value of the etcd key plan-recovery/incident.
-is_new_incident() {
-  local record="$1" lost="$2"
-  local host
-  is_cluster_verified "${record}" || return
-  for host in ${lost//,/ }; do
-    if is_registered "${host}"; then return 0; fi
-  done
-  return 1
-}
-
-# Prints the databases for which the last verification has asked the operator to decide something, separated by commas.
-# The argument is the value of the etcd key plan-recovery/incident.
-get_databases_awaiting_decision() {
-  local record="$1"
-  if [[ "${record}" == *' repair:'* ]]; then
-    record="${record#* repair:}"
-    echo "${record// repair:/, }"
-  fi
-}
-
-# ==== 23. The next step ===============================================================================================
-
-# == build-state.jq
-
-# Builds the state document from recover.sh's observations: see get_state there. Reads the result of
-# read_etcd_database_state, or null if etcd has not been read, and then the database nodes. Each line of $hosts is
-# ID MEMBERSHIP DECISION CONFIRMATION, and each line of $scripts is PATH ROLE HOST TARGET WHEN.
-jq_build_state() {
-  jq '
-    def words: [scan("[^, \n]+")];
-    def lines: [split("\n")[] | select(. != "")];
-    def is_in($list): IN($list | words[]);
-
-    input as $records | input as $nodes | [$records.instances[]?.database] as $databases
-    | ($hosts | lines | map(split(" ") as [$id, $membership, $decision, $confirmation] | {$id, $membership,
-        is_server: ($id | is_in($servers)),
-        is_down: ($id | is_in($down)),
-        decision: (if $decision == "-" then null else $decision end),
-        is_removal_confirmed: ($confirmation == "yes"),
-        runs_old_cluster: ($id | is_in($old_cluster)),
-        is_cleared: ($id | is_in($cleared)),
-        lacks_timers: ($id | is_in($without_timers)),
-        has_quarantine: IN($id; $records.quarantine[]?.host)}
-      | if .membership == "removed" and $records.retired[$id] then .membership = "retired" else . end)) as $all_hosts
-    | [$all_hosts[] | select(.membership | IN("member", "absent"))] as $registered
-
-    # Whether the re-add script has work to do for one database, to give it back what removed hosts had.
-    | def has_work: .lost_hosts[0] or .copied[0] or .closed[0] or .first_backups[0]
-        or any(.hosts | keys[]; IN($registered[].id))
-        or (.voters and [$registered[] | select(.is_server).id] - .voters != []);
-      {
-        $host, $recovery_host,
-        incident: {
-          id: (if $is_announced == "yes" then $records.recovery else null end),
-          stage: ($incident | words[0] // "none"),
-          $is_verified,
-          undecided: ($undecided | words)},
-        cluster: {
-          api: (if $registered != [] then "up" elif $is_api_down == "yes" then "down" else "unknown" end),
-          etcd: (if $records then "read" elif $is_etcd_unread == "yes" then "unread" else "unasked" end),
-          voters: ($voters | words),
-          absent_voters: ($absent_voters | words)},
-        machine: {
-          $credentials,
-          is_join_unfinished: ($is_join_unfinished == "yes"),
-          finished_phases: ($finished_phases | words),
-          needs_forced_swarm: ($needs_forced_swarm == "yes")},
-        hosts: $all_hosts,
-        $nodes,
-        databases: {
-          held: ($held | words),
-          unrestored: ($records.restore | if . then keys else null end),
-          # A deleted database gives "maybe", because the operator may still want to restore it from its saved spec.
-          lack_instances: (if any($records.removed[$databases[]] | values; has_work) or ($records.restore // {}) != {} then "yes"
-            elif $may_lack_instances or any($records.removed[]?; .deleted) then "maybe" else "no" end)},
-        findings: [($records.repairs // {} | to_entries[] | {key, text: .value}),
-            ($records.warnings // {} | to_entries[] | select(.value.accepted_in == "") | {key, text: .value.text})
-          | {database: (.key / "/")[0], text} | select(IN(.database; $databases[]))],
-        repairs: ($records.verdicts | if . then
-          map(select(.findings != []) | {(.database): {changes, plan_id, questions, findings}}) | add // {} else null end),
-        scripts: ($scripts | lines | map(split(" ") as [$path, $role, $host, $target, $when]
-          | {$path, $role, $host, $target, is_planned: ($when == "always")})),
-        run: {
-          options: ($options | with_entries(select(.value != ""))),
-          has_requests: ($requests != ""),
-          $position,
-          has_applied: ($last_applied != ""),
-          has_tried_set_up: ($is_set_up_tried == "yes"),
-          has_left_databases: ($unfinished_databases != ""),
-          postponed: (if $postponed == "" then null else $postponed end),
-          failure: (if $failure == "" then null else $failure end)}
-      }' "$@"
-}
-
-# == forecast-recovery.jq
-
-# Reads the state document, and prints the reports for a screen that has the effects of the whole recovery. $reports has
-# those of the next script, and $records[0] has the database instances, as far as they are known.
+# What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
+# own directory, $RUN_DIR. The restore plan there says what to do, and the record of steps says what has been done.
 #
-# Once the operator has confirmed that screen, a later script is applied without a question if each of its effects is on
-# the screen, or matches a pattern in the `covers` of a row. Any other effect, such as the deletion of a database, or a
-# host that is not off after all, brings a question of its own.
-jq_forecast_recovery() {
-  jq '
-    # Orders the names of hosts, nodes, instances and databases as people expect, with n2 before n10. In bash, sort -V
-    # does the same.
-    def natural_key: [[strings | scan("[0-9]+|[^0-9]+") | if test("^[0-9]") then tonumber else . end], .];
-    def unique_names: unique_by(natural_key);
-    # Says which of the recovery'\''s scripts have work to do, according to the state document.
-
-    # These are about a script.
-    def is_phase: .role | IN("prepare", "restore", "rewrite", "start");
-
-    # These are about a host. A server is a member while it votes, even if it is down. A client host is one while it is up.
-    def is_member: .membership == "member";
-    def is_registered: .membership | IN("member", "absent");
-    def is_removed: .membership | IN("removed", "retired");
-    def is_named_by($value): IN(.id; ($value // "") / "," | .[]);
-
-    # These are about the whole document.
-    def has_non_voting_server: any(.hosts[]; .is_server and .membership == "absent");
-    def has_no_recovery: .cluster.etcd == "read" and .incident.id == null;
-    def is_healthy_without_recovery: has_no_recovery and (has_non_voting_server | not);
-    # On the recovery host, the dry run of each phase shows whether that phase is done.
-    def may_need_quorum_restored: .run.options["--quorum-intact"] == null
-      and (.host == .recovery_host or .cluster.api != "up" or has_no_recovery);
-
-    # Returns the scripts in order, each with its `index` and with two flags:
-    #   is_needed    this recovery includes the script. On this host, its dry run then shows whether it is done
-    #   is_pending   the cluster shows that the script is not done. That is all that one host can know about another
-    def assess_scripts:
-      . as $state | .run.options as $options | INDEX(.hosts[]; .id) as $hosts
-      | def is_this_host: .id == $state.host;
-        # A replacement machine has the name of a host that the cluster still lists, but not its credentials.
-        def is_replacement: is_this_host and is_registered and $state.machine.credentials != "intact";
-        def is_still_joining: is_this_host and $state.machine.is_join_unfinished;
-
-        # $is_planned is true if the inventory expects this of the host. Decisions and observations take precedence.
-        def returns_with_disk($is_planned): (.decision or is_removed or is_replacement or is_still_joining | not)
-          and ($is_planned or is_this_host or is_named_by($options["--reattach"]));
-        def must_be_removed($is_planned): $is_planned or .decision != null or is_replacement or is_named_by($options["--reattach"]);
-        def joins_as_new_host($is_planned): .decision == null
-          and if $is_planned then is_this_host or .membership != "retired"
-            else is_named_by($options["--join"]) or is_still_joining or (is_this_host and is_removed) end;
-
-        # Verification would take minutes and restart the servers, only to report a held node as broken.
-        def has_every_primary:
-          all($state.databases.held[]; {id: (. / ":")[0]} | is_named_by($options["--skip-verification"]));
-
-        def is_needed: .role as $role
-          | (.is_planned and ($role == "reattach" or $options["--quorum-intact"] == null)) as $is_planned
-          | if is_phase then $state | may_need_quorum_restored else $hosts[.target]
-            | if $role | IN("reattach", "client-restart", "client-swarm") then returns_with_disk($is_planned)
-              elif $role == "remove" then must_be_removed($is_planned)
-              elif $role | IN("join", "client-clear", "client-join") then joins_as_new_host($is_planned)
-              elif $role == "re-add" then $state.databases.lack_instances != "no"
-              elif $role == "verify" then has_every_primary
-              else true end end;
-
-        def is_unverified: $state | (.incident.is_verified | not) or .databases.unrestored != [];
-        def is_pending: .role as $role | is_phase or ($hosts[.target]
-          | if $role == "remove" then (is_removed | not) and (.decision != null or is_replacement or (is_member | not))
-            elif $role == "client-swarm" then $state.run.has_applied and (is_member | not) # it is down until it is started
-            elif $role == "client-clear" then is_member or .is_cleared | not
-            elif $role == "re-add" then $state.databases.lack_instances == "yes"
-            elif $role == "clients" then is_unverified
-            elif $role == "verify" then is_unverified or $state.incident.undecided != []
-            else is_member | not end);
-
-        .scripts | [keys[] as $index | .[$index] | . + {$index, is_needed: is_needed, is_pending: is_pending}];
-
-    # Takes the document, and returns the other hosts that were removed and that a new machine is expected to replace. A host
-    # that the inventory retires has no script for joining.
-    def list_unreplaced_hosts: . as $state | [.scripts[] | select(.role | IN("join", "client-clear")).target] as $replaceable
-      | .hosts[] | select(.membership == "removed" and .id != $state.host and IN(.id; $replaceable[]));
-
-    def names: unique_names | join(", ");
-    def field: unique_names | join(",");
-    def row($subject; $effect; $text; $covers): {kind: "effect", $subject, $effect, $text, $covers};
-
-    . as $state | assess_scripts as $scripts | $records[0] as $records
-    | def awaits(roles): .id as $id | any($scripts[]; .target == $id and (.role | IN(roles)) and .is_needed and .is_pending);
-      def can_join: .id as $id | .decision != "retire" and any($scripts[]; .target == $id and (.role | IN("join", "client-clear")));
-      def is_reattached: is_named_by($state.run.options["--reattach"]);
-
-      [.hosts[] | select(awaits("remove") and (is_reattached | not))] as $removals | ($removals | map(.id)) as $lost
-    | ($removals + [.hosts[] | select(.membership == "removed")] | map(select(can_join).id)) as $newcomers
-    | [.hosts[] | select(awaits("reattach") or is_reattached).id] as $returning
-    | ($records.instances // [] | group_by(.scope | natural_key) | map(map(.host) as $hosts
-      | {scope: .[0].scope, $hosts, lost: ($hosts - ($hosts - $lost)), kept: ($hosts - $lost)})) as $nodes
-    | ($nodes | map(select(.lost != []))) as $victims
-    | ([$victims[].scope | split(":")[0]] + [$records.removed // {} | to_entries[] | select(.value.hosts[$newcomers[]]).key]
-      | unique_names) as $updated
-
-    | def etcd_rows: select(any($reports[]; .effect == "server-is-lost"))
-        | row("etcd"; "lacks-changes"; "lacks any change that only the lost servers had"; []);
-
-      def host_rows:
-        ($removals[] | select(can_join | not) | row(.id; "retired"; "must stay off, and is removed for good, without a replacement"; [])),
-        ($removals[] | select(can_join) | row(.id; "replaced"; "must stay off, and is removed for good"; [])),
-        ($newcomers[] | row(.; "joins"; "joins as a new machine, which takes the place of the old one everywhere";
-          ["\(.) \("cleared", "joins-swarm:\($state.recovery_host)", "replaces-node", "ready-for-copies", "set-up")",
-            "databases uninterrupted"])),
-        ($returning[] | row(.; "rejoins"; "then rejoins with its databases. Its old etcd data is set aside"; ["* keeps-instance:\(.)"])),
-        row("hosts"; "restart"; "restart their Control Plane where needed, \(if $restarts_together
-          then "the servers all at once, so the API is down" else "one server at a time" end). Postgres keeps running";
-          ["* restarts", "* restarts-last", "* started"]);
-
-      def node_rows: $victims[]
-        | if .kept == [] then row(.scope; "dropped:\(.lost | field)"; "is DROPPED, with any rows not yet replicated from \(.lost | names)"; [])
-          else row(.scope; "shrinks:\(.lost | field):\(.kept | field)";
-            "loses its instance on \(.lost | names), with any commits that only that has, and keeps running on \(.kept | names)";
-            ["\(.scope) promotes:*:\(.lost | field)"]) end;
-
-      def database_rows:
-        ($updated[] | row(.; "updated"; "is updated, which restarts Postgres where a setting needs it, as after an upgrade of the Control Plane";
-          ["\(.) compared", "\(.):* kept:*"])),
-        ($updated[] | select($newcomers != [])
-          | row(.; "re-added"; "gets copies of its instances on the new machines, and new etcd passwords. If that update stalls, its primaries step down";
-            ["\(.) \("re-added:*", "new-passwords", "new-members", "backed-up")", "\(.):* \("copied:*", "closed", "completed")"])),
-        (select($nodes == [] or any($nodes[]; .hosts[1]))
-          | row("replicas"; "promoted"; "take over where a primary is missing, unless an absent instance may have newer commits. One that returns with commits of its own is set aside";
-            ["* promotes-most-advanced", "* resumes-replication", "* replica-rejoins:*"])),
-        row("databases"; "verified"; "are verified. No row changes unless you confirm a plan for it"; []);
-
-      def irreversible_effects:
-        ($reports | map(select(.kind == "irreversible"))[-1].text | values | select(. != "") | rtrimstr(".")),
-        (select($returning != []) | "rejoining, after which there is no rollback"),
-        (select($lost != [] and all($reports[]; .effect | IN("replaced", "retired") | not))
-          | "removing \($lost | names)",
-            ($victims | select(. != []) | "dropping \(map("\(if .kept == [] then "" else "the instance of " end)\(.scope) on \(.lost | names)") | join(", "))"));
-
-      # The restore plan calls a removal a later decision, which it is not on this screen.
-      [$reports[] | select(.kind == "effect" and (.effect | IN("server-is-lost", "client-is-lost", "is-lost", "given-up") | not))] as $own
-    | def place: .subject | if . == "etcd" then [0] elif IN($state.hosts[].id) then [1, natural_key] elif IN("hosts", "Swarm") then [2]
-        elif IN("replicas", "databases") then [4] else [3, natural_key] end;
-      # A row that the next script has reported too keeps that wording, so that the table shows it once.
-      def keep_wording: . as $row | . + first(($own[] | select(.subject == $row.subject and .effect == $row.effect) | {text}), {});
-
-      ($reports[] | select(.kind == "detail")),
-      ($own + [etcd_rows, host_rows, node_rows, database_rows | keep_wording] | sort_by(place)[]),
-      {kind: "irreversible", text: ([irreversible_effects] | if . == [] then "" else join("; ") + "." end)},
-      (select($lost != []) | {kind: "removal", hosts: ($lost | join(","))})' "$@"
-}
-
-# ==== 20. Questions for the operator ==================================================================================
-
-# == format-effects.jq
-
-# Formats the effects of a script as a table for the confirmation prompt. Each input line has a subject
-# (such as a host or a database node), the kind of effect, and its description. A table of more than 14 rows
-# is shortened by merging rows with the same description. $all turns that off.
-jq_format_effects() {
-  jq '
-    def in_order_by(key): to_entries | group_by(.value | key) | sort_by(.[0].key) | map(map(.value));
-    # Joins a list of names for one table row, and shortens a list of more than eight. The line "Cannot be undone" names
-    # everything that is destroyed, however long that list is.
-    def abridge: if length == 1 then first
-      elif length > 8 then "each of \(.[:2] | join(", ")) and \(length - 2) more" else "each of \(join(", "))" end;
-
-    [inputs | capture("^(?<subject>[^ ]+) [^ ]+ (?<outcome>.*)")] | in_order_by(.) | map(first) | [in_order_by(.subject)[][]]
-    | if $all or length <= 14 then .
-      else in_order_by(.outcome) | map({subject: (map(.subject) | abridge), outcome: .[0].outcome}) end
-    | ([0, (.[].subject | length | select(. <= 24))] | max) as $width
-    | .[] | "  \(.subject)\(" " * ([$width - (.subject | length), 0] | max + 2))\(.outcome)"' "$@"
-}
-
-# ==== 5. State ========================================================================================================
+# Sets: LOST_HOST_ACTION_OF, PLAN, RECORDED, RUN_DIR
+# State in $RUN_DIR: before, current, fates, id, restore-plan.json, steps, undone
+# State in plan-recovery/, on disk or in etcd: incident
 
 # == decisions.sh
 # Remembers which hosts the operator has declared permanently lost.
@@ -3799,21 +2147,6 @@ jq_format_effects() {
 # - A decision is deleted when its host is back or has been removed, or when the recovery ends.
 # - Promotions do not wait for a permanently lost host, even with --yes. But a saved decision never confirms a removal.
 # The map is saved in the etcd key plan-recovery/incident, or in RUN_DIR/fates while this host is still restoring etcd.
-
-# Loads the operator's decisions to replace or retire lost hosts into LOST_HOST_ACTION_OF. The argument is the value of
-# the etcd key plan-recovery/incident. A caller that cannot read the key must stop, because an empty argument would be
-# taken as "no decisions".
-load_lost_host_decisions() {
-  local record="$1"
-  local entry entries=''
-  declare -gA LOST_HOST_ACTION_OF=()
-  if is_restoring_etcd; then
-    if has_recovery_file fates; then entries=$(<"${RUN_DIR}/fates"); fi
-  elif [[ "${record}" == open* ]]; then
-    entries="${record#open}"
-  fi
-  for entry in ${entries}; do LOST_HOST_ACTION_OF["${entry%=*}"]="${entry#*=}"; done
-}
 
 save_lost_host_decisions() {
   local entries
@@ -3834,24 +2167,6 @@ save_lost_host_decisions_to_etcd() {
   save_recovery_status_to_etcd "open${entries:+ ${entries}}"
 }
 
-# Prints HOST=replace or HOST=retire for each host that the operator has declared permanently lost, in inventory order.
-format_lost_host_decisions() {
-  local host entries=''
-  for host in "${HOSTS[@]}"; do
-    if [[ -n "${LOST_HOST_ACTION_OF["${host}"]:-}" ]]; then entries+="${entries:+ }${host}=${LOST_HOST_ACTION_OF["${host}"]}"; fi
-  done
-  echo "${entries}"
-}
-
-# Adds the permanently lost hosts from the command line to LOST_HOST_ACTION_OF. --retire lists hosts to retire. --also
-# lists further hosts to replace, but does not override an earlier decision to retire a host.
-add_lost_hosts_from_options() {
-  local host lost="${OPTIONS[--also]:-}" retired="${OPTIONS[--retire]:-}"
-  for host in ${lost//,/ }; do LOST_HOST_ACTION_OF["${host}"]="${LOST_HOST_ACTION_OF["${host}"]:-replace}"; done
-  for host in ${retired//,/ }; do LOST_HOST_ACTION_OF["${host}"]='retire'; done
-  unset 'LOST_HOST_ACTION_OF[${HOST}]'
-}
-
 # Forgets the operator's decision to replace or retire a host. The decision no longer applies once the host has come
 # back after all, or once its replacement has joined.
 forget_lost_host_decision() {
@@ -3865,363 +2180,9 @@ forget_lost_host_decision() {
   save_lost_host_decisions
 }
 
-# Succeeds if this is the recovery host and it is still restoring etcd: phase 1 has begun, and phase 4 has not finished.
-is_restoring_etcd() {
-  [[ "${HOST}" == "${RECOVERY_HOST}" ]] && is_recovery_in_state begun restored started && ! has_finished_phase_4
-}
-
-# ==== 10. Databases ===================================================================================================
-
-# == drift.sh
-# Reports databases and instances that were created or deleted after the restored etcd data was written. The restored
-# data can be that old if it came from a backup, or from a server that a network partition had cut off. These functions
-# delete nothing.
-
-# Prints SCOPE NAME PORT for each instance that has a patroni.yaml on this host. PORT is that of Patroni's API.
-list_local_instances() {
-  local file
-  list_patroni_configs | while IFS= read -r file; do
-    if [[ -f "${file}" ]]; then
-      awk '{ gsub(/"/, "") } /^[a-z]/ { section = $1; value[$1] = $2 }
-        section == "restapi:" && $1 == "listen:" { port = $2; gsub(/^.*:|[^0-9]/, "", port) }
-        END { print value["scope:"], value["name:"], port }' "${file}" || return
-    fi
-  done
-}
-
-# == swarm/database-instances.sh
-# Finds and queries the Postgres instances of a Swarm cluster.
-
-list_patroni_configs() { printf '%s\n' instances/*/configs/patroni.yaml; }
-
-# ==== 22. The table of nodes ==========================================================================================
-
-# == swarm/patroni.sh
-
-# Sends a GET request to the Patroni of an instance on this host, from within its container. Fails with curl's status,
-# which is 7 if nothing listens there.
-request_local_patroni() {
-  local instance="$1" url="$2"
-  local container
-  container=$(with_timeout 5 'docker' ps --quiet --latest --filter status=running \
-    --filter "label=pgedge.instance.id=${instance}") || return 1
-  if [[ -z "${container}" ]]; then return 7; fi
-  with_timeout 5 'docker' exec "${container}" curl -s --noproxy '*' --max-time 3 "${url}"
-}
-
-# == list-local-nodes.jq
-
-# Reads the lines of describe_local_instance, and prints an array like that of jq_list_nodes. Each node also has
-# `seen_on`, because its instances on other hosts are not known. Its state is `unknown` if its Patroni has not answered.
-jq_list_local_nodes() {
-  jq '
-    # Orders the names of hosts, nodes, instances and databases as people expect, with n2 before n10. In bash, sort -V
-    # does the same.
-    def natural_key: [[strings | scan("[0-9]+|[^0-9]+") | if test("^[0-9]") then tonumber else . end], .];
-    def unique_names: unique_by(natural_key);
-
-    [inputs | capture("^(?<node>[^ ]*) (?<answer>.*)") | .node as $node | [.answer | fromjson? | objects][0]
-      | (if . == null then "unknown" elif .state != "running" then "down"
-        elif .role | IN("primary", "master") then "writable" else "read-only" end) as $state
-      | {$node, $state, primary: (if $state == "writable" then $host else null end),
-        replicas: [select($state == "read-only") | $host], awaited_hosts: [], is_dropped: false, seen_on: $host,
-        waits_for: {"read-only": "etcd", down: "etcd, or its Patroni to be started"}[$state]}]
-    | sort_by(.node | natural_key)' "$@"
-}
-
-# ==== 23. The next step ===============================================================================================
-
-# == conclude.jq
-
-# Reads the state document at the end of a run. Prints the exit status, the object for --json, and then the lines of the
-# summary. $ending has the fields that the last action has chosen, and $reports the lines of JSON from the scripts.
-jq_conclude() {
-  jq '
-    # Orders the names of hosts, nodes, instances and databases as people expect, with n2 before n10. In bash, sort -V
-    # does the same.
-    def natural_key: [[strings | scan("[0-9]+|[^0-9]+") | if test("^[0-9]") then tonumber else . end], .];
-    def unique_names: unique_by(natural_key);
-    # Formats the result of jq_list_nodes or jq_list_local_nodes as the lines of a table.
-    def format_node_table:
-      def cell: if . == null or . == "" then "-" else . end;
-      select(. != []) | .[0].seen_on as $only_host
-      | [["NODE", "STATE", "PRIMARY", "REPLICAS", "WAITS FOR"],
-        (.[] | [.node, .state, .primary, (.replicas | join(",")), .waits_for] | map(cell))]
-      | (transpose | map(map(length) | max + 2)) as $widths
-      | (.[] | [range(4) as $i | .[$i] + " " * ($widths[$i] - (.[$i] | length))] + [.[4]] | add),
-        ($only_host | values | "That table has only the instances on \(.), because etcd cannot be read from here");
-
-    def lines: [split("\n")[] | select(. != "")];
-    def shorten: (.[:8] | join(", ")) + if length > 8 then " and \(length - 8) more" else "" end;
-
-    . as $state | [$reports | lines[] | fromjson?] as $entries
-    | def reported($kind): [$entries[] | select(.kind == $kind)];
-      def names($kind): [reported($kind)[].names / "," | .[]] - [""] | unique_names;
-      def reminders: "Reminder: \(reported("reminder") | map(.text) | unique_names[])";
-      (.run.options | .["--status"] // .["--json"]) as $is_status
-
-    # Status 0 says that nothing is left to do on this host. That is not so while a database awaits the operator'\''s decision
-    # on the recovery host, or while this server lacks its timers, even if the next step is on another host.
-    | [select($ending.status == "0")
-        | (select(.host == .recovery_host).incident.undecided | select(. != []) | "your decision on \(join(", "))")
-          // (.hosts[] | select(.id == $state.host and .lacks_timers) | "setting up \(.id)")] as $work_here
-    | ([.run.postponed | values | "the databases lack instances"] + $left + $work_here) as $all_left
-
-    | (if $work_here == [] then $ending.status else 3 end),
-      ({format: "recover/1", plan: $ending.plan, host, recovery_host, state: $ending.state, text: $ending.text,
-        done: ($finished | lines), left: $all_left,
-        next: ($ending | if .script == "" then null else {script, host, address} end),
-        databases: reported("databases")[-1].statuses,
-        repairs: (if .cluster.api == "up" then .repairs else {} end),
-        incident: (.incident | {id, stage}), hosts: (.hosts | map({id, membership, decision})), nodes, findings} | tojson),
-      ($completed | lines | select(. != []) | "Done: \(join(", "))"),
-      # remote.sh goes on to the next host by itself, and prints the table of nodes whenever that has changed.
-      if $ending.is_brief == "yes" then reminders else
-        (names("dropped") | select(. != []) | "Dropped: \(shorten)"),
-        # The Control Plane continues an update even after the script that sent it has stopped.
-        (names("dropping") - names("dropped") | select(. != []) | "Possibly dropped, by an unfinished update: \(shorten)"),
-        (.nodes | format_node_table),
-        (select(.cluster.api == "up")
-          | "Cluster: the API is up\([reported("cluster")[-1].text | values | "; \(.)"][0] // "")",
-            "Databases: \(reported("databases")[-1].text // (select($is_status | not) | "not verified by this run"))",
-            reminders),
-        (select($is_status | not) | $all_left | select(. != []) | "Left to do: \(join("; "))"),
-        $ending.text
-      end' "$@"
-}
-
-# ==== 4. Service ======================================================================================================
-
-# == swarm/service.sh
-
-# Prints `stopped` if another host's Control Plane is known to be stopped: its Swarm node is ready, and its service is
-# scaled to 0. Otherwise prints what was found, or `silent` if the service cannot be read.
-probe_remote_control_plane() {
-  local host="$1"
-  local replicas node_state
-  if ! replicas=$(probe_replicas "${SERVICE_OF["${host}"]}"); then
-    echo silent
-  elif [[ "${replicas}" != 0 ]]; then
-    echo "its replica count is ${replicas}"
-  elif node_state=$(probe_service_node_state "${SERVICE_OF["${host}"]}") && [[ "${node_state}" == 'ready' ]]; then
-    echo stopped
-  else
-    echo "its node is ${node_state:-silent}"
-  fi
-}
-
-# == zones.sh
-# Groups hosts by zone, so that the operator answers one question for each lost zone. The zones are read from plan.json
-# at run time, so that renaming a zone does not change any reviewed script.
-
-# Groups hosts by zone for a prompt, and prints a line NAME HOST... for each group. NAME is the zone that the hosts
-# share. Any other host is a group by itself, and NAME is that host. Zones and hosts never have the same name. If
-# plan.json is missing, every host is a group by itself.
-group_hosts_by_zone() {
-  local hosts="$1"
-  local plan="${SELF%/*}/plan.json"
-  if [[ ! -f "${plan}" ]]; then plan='/dev/null'; fi
-  jq_group_by_zone -rn --arg hosts "${hosts}" "${plan}"
-}
-
-# == group-by-zone.jq
-
-# Groups the space-separated $hosts by zone, for group_hosts_by_zone. Reads the zones from plan.json, if that
-# exists. The groups are ordered by the position of their first host in $hosts.
-jq_group_by_zone() {
-  jq '
-    ([inputs.cluster.hosts[] | {(.id): .zone}] | add) as $zone_of
-    | $hosts / " " | to_entries | group_by($zone_of[.value] // .value) | sort_by(.[0].key)[] | map(.value)
-    | [if length > 1 then $zone_of[first] else first end] + . | join(" ")' "$@"
-}
-
-# ==== 20. Questions for the operator ==================================================================================
-
-# == zones.sh
-# Asks one question about all lost hosts of a zone. The answer is a decision for the whole zone, optionally followed by
-# exceptions, as in `return host-2=replace`.
-
-# Asks what will happen to the lost hosts of a zone, until the answer is valid. Prints HOST=DECISION for each host.
-ask_about_lost_zone() {
-  local zone="$1" hosts="$2" reattachable="$3"
-  local default typed decisions
-  default=$(format_zone_decisions "${hosts}")
-  while true; do
-    typed=$(ask "Zone ${zone} (${hosts// /, })" "${default}")
-    decisions=$(parse_zone_answer "${typed}" "${hosts}" "${reattachable}")
-    if [[ -n "${decisions}" ]]; then break; fi
-    info "Type one of: return, replace, retire. For an exception, add a host of this zone, as in: return ${hosts##* }=replace"
-  done
-  echo "${decisions}"
-}
-
-# Formats the operator's earlier decisions about a zone's lost hosts as a default answer, like `return host-2=replace`.
-format_zone_decisions() {
-  local hosts="$1"
-  local host decision usual="${LOST_HOST_ACTION_OF["${hosts%% *}"]:-return}" exceptions=''
-  for host in ${hosts}; do
-    if [[ -z "${LOST_HOST_ACTION_OF["${host}"]:-}" ]]; then usual='return'; fi
-  done
-  for host in ${hosts}; do
-    decision="${LOST_HOST_ACTION_OF["${host}"]:-return}"
-    if [[ "${decision}" != "${usual}" ]]; then exceptions+=" ${host}=${decision}"; fi
-  done
-  echo "${usual}${exceptions}"
-}
-
-# Parses an answer such as `return host-2=replace`: a decision for the whole zone, and exceptions for single hosts.
-# Prints HOST=DECISION for each host, or nothing if the answer is invalid. If the answer has only exceptions, the other
-# hosts keep their earlier decisions. `reattach` can be chosen only for single hosts, not for the whole zone.
-parse_zone_answer() {
-  local typed="$1" hosts="$2" reattachable="$3"
-  local word host decision usual=''
-  local -a words
-  local -A exception_of=()
-  read -ra words <<<"${typed//,/ }"
-  for word in "${words[@]}"; do
-    host="${word%%=*}" decision="${word#*=}"
-    if [[ -z "${usual}" ]] && is_one_of "${word}" return replace retire; then
-      usual="${word}"
-    elif [[ "${word}" != ?*=* ]] || ! is_listed "${host}" "${hosts}" || [[ -n "${exception_of["${host}"]:-}" ]]; then
-      return 0
-    elif is_one_of "${decision}" return replace retire \
-      || { [[ "${decision}" == 'reattach' ]] && is_listed "${host}" "${reattachable}"; }; then
-      exception_of["${host}"]="${decision}"
-    else
-      return 0
-    fi
-  done
-  for host in ${hosts}; do
-    echo "${host}=${exception_of["${host}"]:-${usual:-${LOST_HOST_ACTION_OF["${host}"]:-return}}}"
-  done
-}
-
-# == answers.sh
-# An answer to a prompt sets the equivalent command-line option, for this run only. ANSWERS lists the options that were
-# set in this way.
-
-# Sets the option that corresponds to the operator's answer, and notes it in ANSWERS.
-record_answer() {
-  local flag="$1" value="$2"
-  set_option "${flag}" "${value}"
-  ANSWERS["${flag}"]+="${ANSWERS["${flag}"]:+,}${value}"
-}
-
-# Prints a command that would repeat this run without the prompts. It has the operator's arguments, and an option for
-# each answer.
-show_equivalent_command() {
-  local words=("$@")
-  local flag command
-  for flag in --fenced --no-partition --hold-promotions --from --identity --replace --retire --return --reattach; do
-    if is_one_of "${flag}" "${!ANSWERS[@]}"; then words+=("${flag}" ${ANSWERS["${flag}"]:+"${ANSWERS["${flag}"]}"}); fi
-  done
-  if ((${#words[@]} == $#)); then return 0; fi
-  command=$(quote_words "${words[@]}")
-  info "Equivalent command: bash recover.sh ${command}"
-}
-
-# Prints the arguments, quoted for the shell where necessary. Unlike printf %q, this does not escape commas, so lists of
-# hosts stay readable.
-quote_words() {
-  local word
-  for word in "$@"; do
-    if [[ "${word}" =~ ^[A-Za-z0-9_./,:=-]+$ ]]; then printf '%s\n' "${word}"; else printf '%s\n' "${word@Q}"; fi
-  done | paste -sd ' '
-}
-
-# ==== 7. Archives =====================================================================================================
-# Opens and verifies backups, which may be encrypted, compressed or on a share that hangs. A backup is used only once
-# it is known to be complete and to belong to this cluster.
-
-# == encoding.sh
-# An archive may be encrypted, compressed, or both in either order. The format is detected from the content rather than
-# the file name, because files get renamed in transit.
-
-read_age_private_key() {
-  local identity="$1"
-  if [[ "${identity}" == '-' && -t 0 ]]; then
-    ask_for_secret 'Paste the age private key' AGE-
-  elif [[ "${identity}" == '-' ]] || [[ -r "${identity}" && ! -d "${identity}" ]]; then
-    cat -- "${identity}"
-  else
-    die 64 "key file ${identity} not found" \
-      'correct the path after --identity. sudo does not pass on <(COMMAND), so pipe the key into --identity - instead'
-  fi
-}
-
-# ==== 8. Swarm ========================================================================================================
-# Gives the Swarm a leader again or creates a new one, and brings the other hosts back into it. A rollback restores
-# etcd's data, but does not undo these changes to the Swarm.
-
-# == force-new-cluster.sh
-
-# Succeeds if this machine is a Swarm manager that cannot reach enough other managers to form a majority.
-has_too_few_managers() {
-  local DOCKER_INFO counts
-  DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>/dev/null) || return 1 # require_swarm_leader reports that
-  is_true .Swarm.ControlAvailable <<<"${DOCKER_INFO}" || return 1
-  counts=$(count_other_managers) || abort
-  ! is_manager_majority "${counts% *}" "${counts#* }"
-}
-
-# Succeeds if too few managers are reachable and the Swarm also has no leader. Both are checked, because a manager that
-# is just starting looks unreachable. Forcing a new Swarm cluster by mistake would restart containers for nothing.
-needs_force_new_cluster() {
-  local leader
-  has_too_few_managers || return 1
-  leader=$(probe_swarm_leader) || abort
-  [[ "${leader}" != 'elected' ]]
-}
-
-# Prints how many of the other managers are reachable, and how many there are. This tests their ports, because for half
-# a minute after losing quorum, Docker still answers as if it had a leader.
-count_other_managers() {
-  local listing reachable
-  local -a other_managers
-  # shellcheck disable=SC2016  # a jq variable
-  listing=$(get_docker_info '.Swarm | .NodeID as $own
-    | [.RemoteManagers[]? | select(.NodeID != $own).Addr] | join(" ")') || return
-  read -ra other_managers <<<"${listing}"
-  reachable=$(get_listening_endpoints 1.3 "${other_managers[@]}" | wc -l) || return # allows for one lost packet
-  echo "${reachable} ${#other_managers[@]}"
-}
-
-# Succeeds if this manager and the other reachable managers together are a majority of the Swarm's managers.
-is_manager_majority() {
-  local reachable="$1" others="$2"
-  ((2 * (reachable + 1) > others + 1))
-}
-
 # ==== 6. Quorum =======================================================================================================
-
-# == old-cluster.sh
-# The old cluster can run without this host: behind a network partition, or when its servers boot again. Patroni may
-# then promote a replica there, and this host's etcd data would not show that promotion.
-
-# Detects split brain, by probing the servers outside the restored cluster. The arguments are the restored cluster's
-# voting members and a connection timeout. Prints `HOST serving` for a server that has a leader, and so runs the old
-# cluster. Prints `HOST unknown` for a server that may have a leader.
-probe_old_cluster() {
-  local voters="$1" seconds="$2"
-  local host state answers found outsiders=''
-  for host in "${SERVERS[@]}"; do
-    if ! is_listed "${host}" "${voters}"; then outsiders+=" ${host}"; fi
-  done
-  answers=$(query_each_in_parallel "${outsiders}" describe_server "${seconds}" | sed '/ unreachable$/d')
-  if [[ -z "${answers}" ]]; then return 0; fi
-  found=$(jq_find_old_cluster -Rnr --arg voters "${voters}" <<<"${answers}")
-  if [[ -z "${found}" ]]; then return 0; fi
-  voters=$(list_voting_members | cut -d ' ' -f 1) # a host may have joined just now
-  while read -r host state; do
-    if ! is_listed "${host}" "${voters}"; then echo "${host} ${state}"; fi
-  done <<<"${found}"
-}
-
-# Reads the output of probe_old_cluster, and prints the servers that are in the given state, separated by spaces.
-select_servers_in_state() {
-  local state="$1"
-  sed -n "s/ ${state}\$//p" | paste -sd ' '
-}
+# Decides whether quorum is lost. A recovery never begins beside a cluster that can elect a leader. A server that does
+# not answer may only be cut off, so it does not count as lost unless the operator confirms that it is fenced.
 
 # == find-old-cluster.jq
 
@@ -4234,6 +2195,7 @@ jq_find_old_cluster() {
     # watch.sh has its own version of the rule, and tests check that the two agree.
     # The input lists every server as {id, state, voters}. `state` is a result of probe_server, or `startable` for a
     # stopped member with intact data. `voters` is the list of voting members that the server reports, or null.
+    # Decides: whether etcd may be restored.
 
     # Returns how many members of the input list make a majority.
     def quorum_size: length / 2 | floor + 1;
@@ -4272,6 +2234,7 @@ jq_find_old_cluster() {
     # The rule that detects split brain, for triage.sh, recover.sh, promotions and verification. Include
     # quorum-rule.jq first. The input is that file'\''s list of servers, with two optional fields: `clusterId`
     # (etcd'\''s cluster ID), and `reportsNoLeader` (the server has said that it has no leader).
+    # Decides: whether a second cluster is running.
 
     # Looks for a second etcd cluster besides $cluster. Returns the outside servers that have a leader
     # (`serving`) or may have one (`unknown`). A server is outside if it has another cluster ID, or is missing
@@ -4290,287 +2253,9 @@ jq_find_old_cluster() {
     | find_other_cluster({members: [$voters | splits("[ ,\n]")]}) | to_entries[] | "\(.value[]) \(.key)"' "$@"
 }
 
-# ==== 3. Cluster ======================================================================================================
-
-# == voters.sh
-
-# Prints NAME CLIENT_URLS for each voting member. The peer port is tried first, because it needs no login. etcdctl is
-# the fallback, because a client host may be unable to reach the peer port.
-list_voting_members() {
-  local voters
-  voters=$(etcd_http_request 5 --http1.1 "${PEER_URL_OF["${RECOVERY_HOST}"]}/members" \
-    | jq -ner '[input[] | select(.name and (.isLearner | not)) | "\(.name) \(.clientURLs | join(","))"][]' 2>/dev/null) \
-    || voters=$(etcdctl_timed member list | awk -F ', ' '$2 == "started" && $NF == "false" { print $3, $5 }') || return
-  echo "${voters}"
-}
-
 # ==== 23. The next step ===============================================================================================
-
-# == describe-progress.jq
-
-# Reads the state document, and prints the lines "Done so far" and "Unfinished" of --status. Prints nothing if this host
-# knows of no recovery. $saved has the saved decisions, as HOST=ACTION, and $phases counts the recorded phases.
-jq_describe_progress() {
-  jq '
-    # Says which of the recovery'\''s scripts have work to do, according to the state document.
-
-    # These are about a script.
-    def is_phase: .role | IN("prepare", "restore", "rewrite", "start");
-
-    # These are about a host. A server is a member while it votes, even if it is down. A client host is one while it is up.
-    def is_member: .membership == "member";
-    def is_registered: .membership | IN("member", "absent");
-    def is_removed: .membership | IN("removed", "retired");
-    def is_named_by($value): IN(.id; ($value // "") / "," | .[]);
-
-    # These are about the whole document.
-    def has_non_voting_server: any(.hosts[]; .is_server and .membership == "absent");
-    def has_no_recovery: .cluster.etcd == "read" and .incident.id == null;
-    def is_healthy_without_recovery: has_no_recovery and (has_non_voting_server | not);
-    # On the recovery host, the dry run of each phase shows whether that phase is done.
-    def may_need_quorum_restored: .run.options["--quorum-intact"] == null
-      and (.host == .recovery_host or .cluster.api != "up" or has_no_recovery);
-
-    # Returns the scripts in order, each with its `index` and with two flags:
-    #   is_needed    this recovery includes the script. On this host, its dry run then shows whether it is done
-    #   is_pending   the cluster shows that the script is not done. That is all that one host can know about another
-    def assess_scripts:
-      . as $state | .run.options as $options | INDEX(.hosts[]; .id) as $hosts
-      | def is_this_host: .id == $state.host;
-        # A replacement machine has the name of a host that the cluster still lists, but not its credentials.
-        def is_replacement: is_this_host and is_registered and $state.machine.credentials != "intact";
-        def is_still_joining: is_this_host and $state.machine.is_join_unfinished;
-
-        # $is_planned is true if the inventory expects this of the host. Decisions and observations take precedence.
-        def returns_with_disk($is_planned): (.decision or is_removed or is_replacement or is_still_joining | not)
-          and ($is_planned or is_this_host or is_named_by($options["--reattach"]));
-        def must_be_removed($is_planned): $is_planned or .decision != null or is_replacement or is_named_by($options["--reattach"]);
-        def joins_as_new_host($is_planned): .decision == null
-          and if $is_planned then is_this_host or .membership != "retired"
-            else is_named_by($options["--join"]) or is_still_joining or (is_this_host and is_removed) end;
-
-        # Verification would take minutes and restart the servers, only to report a held node as broken.
-        def has_every_primary:
-          all($state.databases.held[]; {id: (. / ":")[0]} | is_named_by($options["--skip-verification"]));
-
-        def is_needed: .role as $role
-          | (.is_planned and ($role == "reattach" or $options["--quorum-intact"] == null)) as $is_planned
-          | if is_phase then $state | may_need_quorum_restored else $hosts[.target]
-            | if $role | IN("reattach", "client-restart", "client-swarm") then returns_with_disk($is_planned)
-              elif $role == "remove" then must_be_removed($is_planned)
-              elif $role | IN("join", "client-clear", "client-join") then joins_as_new_host($is_planned)
-              elif $role == "re-add" then $state.databases.lack_instances != "no"
-              elif $role == "verify" then has_every_primary
-              else true end end;
-
-        def is_unverified: $state | (.incident.is_verified | not) or .databases.unrestored != [];
-        def is_pending: .role as $role | is_phase or ($hosts[.target]
-          | if $role == "remove" then (is_removed | not) and (.decision != null or is_replacement or (is_member | not))
-            elif $role == "client-swarm" then $state.run.has_applied and (is_member | not) # it is down until it is started
-            elif $role == "client-clear" then is_member or .is_cleared | not
-            elif $role == "re-add" then $state.databases.lack_instances == "yes"
-            elif $role == "clients" then is_unverified
-            elif $role == "verify" then is_unverified or $state.incident.undecided != []
-            else is_member | not end);
-
-        .scripts | [keys[] as $index | .[$index] | . + {$index, is_needed: is_needed, is_pending: is_pending}];
-
-    # Takes the document, and returns the other hosts that were removed and that a new machine is expected to replace. A host
-    # that the inventory retires has no script for joining.
-    def list_unreplaced_hosts: . as $state | [.scripts[] | select(.role | IN("join", "client-clear")).target] as $replaceable
-      | .hosts[] | select(.membership == "removed" and .id != $state.host and IN(.id; $replaceable[]));
-
-    . as $state | assess_scripts as $scripts
-    | def has_work($role; $target): any($scripts[]; .role == $role and .target == $target and .is_needed and .is_pending);
-      def is_pending($role): any($scripts[]; .role == $role and .is_pending);
-      def forced_swarm: select(.machine.needs_forced_swarm) | "forcing a new Swarm cluster";
-
-      def list_finished_tasks:
-        "etcd has quorum with \(.cluster.voters | join(", "))",
-        (.hosts[] | select(is_removed) | "\(.id) is removed"),
-        (select(.incident.is_verified) | "the cluster is verified");
-
-      def list_unfinished_tasks:
-        forced_swarm,
-        (.hosts[] | select(is_registered)
-          | if IN("\(.id)=\(.decision)"; $saved / " " | .[]) then "removing \(.id), which must stay off (confirmed: \(.decision))"
-            elif has_work("remove"; .id) then "removing \(.id)"
-            elif .is_down or (is_member | not) then "bringing \(.id) back" else empty end),
-        "replacing \(list_unreplaced_hosts.id)",
-        (.hosts[] | select(.lacks_timers) | "setting up \(.id)"),
-        (.hosts[] | select(.has_quarantine and (.is_server | not)) | "checking the instances on \(.id)"),
-        "giving \(.databases.held[]) a primary",
-        (select(is_pending("re-add")) | "updating the databases"),
-        if .incident.undecided != [] then "your decision on \(.incident.undecided | join(", "))"
-        else select(is_pending("verify")) | "verification" end;
-
-      if .host == .recovery_host and may_need_quorum_restored
-        and (IN("start"; $state.machine.finished_phases[]) or is_healthy_without_recovery | not) then
-        {finished: [select($phases > 0) | "\($phases) of the 4 phases that restore quorum"],
-          unfinished: [forced_swarm, "restoring quorum, and all later steps"]}
-      elif .incident.id then {finished: [list_finished_tasks], unfinished: [list_unfinished_tasks]}
-      else empty end
-    | "Done so far: \(.finished | if . == [] then "nothing on \($state.host)" else join("; ") end)",
-      "Unfinished: \(.unfinished | if . == [] then "nothing" else join("; ") end)"' "$@"
-}
-
-# ==== 12. Promotion ===================================================================================================
-# A restored etcd may name a primary that has since been replaced by a failover. So a node whose primary is in doubt is
-# held: none of its instances is promoted until queries on Postgres itself have shown which one has the most commits.
-#
-# State in plan-recovery/, on disk or in etcd: holds
-
-# == promotion.sh
-# Ends a promotion hold by making the most advanced instance the primary.
-#
-# Problem: the restored etcd cannot tell which instance of a held node has the newest commits.
-# Rule: the scripts query the instances, and promote one that has every other instance's latest commits. If an instance
-# cannot be compared, the node stays held. The operator can choose to go on without that instance. The scripts also go on
-# if its host is fenced and a surviving instance had caught up.
-# Reason: Patroni rewinds every other instance to follow the new primary, which discards any commits that only those
-# instances have. So an instance that is left out is quarantined before the promotion.
-
-# Prints the work that is left for the promote script: held nodes, unfinished promotions, and this host's quarantined
-# instances.
-list_pending_promotions() {
-  local records="$1"
-  { list_promotion_hold_files && jq_list_promotion_work -r --arg host "${HOST}" <<<"${records}"; } | sort -u | sort -V
-}
-
-# == promotion-hold.sh
-# Blocks promotions that would be based on stale etcd data.
-#
-# Problem: the restored etcd may predate a failover. Patroni would then promote the old primary and rewind the newer
-# one, which discards commits.
-# Rule: a node with replicas is "held" unless its restored leader key is known to be right. A hold sets Patroni's leader
-# key to a member that does not exist.
-# Reason: while another member seems to be the leader, every instance runs as a replica and serves reads, and none is
-# promoted or rewound. The key has no lease, so a hold outlasts reboots.
-
-list_promotion_hold_files() {
-  local file
-  for file in plan-recovery/holds/*:*; do
-    if [[ -e "${file}" ]]; then echo "${file##*/}"; fi
-  done
-}
-
-# == list-promotion-work.jq
-
-# Lists what the promote script can work on now. Reads the result of read_etcd_database_state. Prints:
-#   - each held node
-#   - each quarantined instance on $host
-#   - each node whose new primary still has to be prepared for writes
-#   - each node whose new primary still has to be compared with a subscriber. The subscriber must have a
-#     primary of its own by now, or must have been removed
-jq_list_promotion_work() {
-  jq '
-    . as {$instances, patroni: $keys}
-    | def has_primary: $keys["\(.)/leader"] | . and . != "plan-recovery-hold";
-    (.holds | keys[]), (.quarantine[] | select(.host == $host).id),
-    (.promotions | to_entries[] | select(.key | has_primary) | (.key / ":")[0] as $database
-      | select((.value.is_promoted | not)
-        or any(.value.peers | keys[] | "\($database):\(.)"; has_primary or (IN($instances[].scope) | not))).key)' "$@"
-}
-
-# ==== 13. Hosts =======================================================================================================
-
-# == cleared-hosts.sh
-# Keeps a new instance from starting on the data of a dropped one.
-#
-# Problem: the Control Plane reuses any data that it finds in an instance's directory, and the recovery host cannot see
-# whether another host still has such data.
-# Rule: a host whose instances were dropped gets no new ones until it has set their data aside, and has recorded that in
-# the etcd key plan-recovery/cleared/HOST. Removing the host's instances again deletes that key.
-# Reason: a node that started on old data would lack every change made since it was dropped.
-
-# Prints what is left to do about the data of this host's dropped instances, or nothing once that data is set aside:
-#   - on the recovery host, the directories that still have to be set aside
-#   - on any other host, the databases that are waiting for this host's confirmation in etcd
-# The recovery host needs no confirmation, because the script that re-adds instances runs there and sees the disk.
-list_pending_instance_cleanup() {
-  local records="$1"
-  if [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then
-    list_dropped_instance_directories "${records}"
-  else
-    jq_list_waiting_databases -r --arg host "${HOST}" <<<"${records}"
-  fi
-}
-
-# Prints the directories of this host's dropped instances. An instance counts as dropped only if it is gone from its
-# database's spec. etcd's list of removed hosts is not enough, because it is written before the removal, which may fail.
-list_dropped_instance_directories() {
-  local records="$1"
-  local databases database directories spec
-  databases=$(jq_list_waiting_databases -r --arg host "${HOST}" <<<"${records}") || return
-  for database in ${databases}; do
-    directories=$(list_instance_directories)
-    spec=$(get_control_plane_etcd_value "/database_specs/${database}") || die_database_unreadable "${database}"
-    jq_list_dropped_directories -r --arg host "${HOST}" --arg id "${database}" --arg directories "${directories}" \
-      <<<"${spec:-null}" || return
-  done
-}
-
-# == list-waiting-databases.jq
-
-# Prints each database that has dropped an instance on $host. Prints nothing once $host has recorded in etcd
-# that the old data of those instances is set aside. Reads the output of read_etcd_database_state.
-jq_list_waiting_databases() {
-  jq '
-    select(.cleared[$host] == null and .removed != {})
-    | (.removed | map_values(.hosts[$host])) + (.restore | map_values(.request.spec))
-    | to_entries[] | select(.value | IN(.nodes[]?.host_ids[]; $host) and (.is_rebuilt | not)).key' "$@"
-}
-
-# == swarm/old-instances.sh
-
-list_instance_directories() {
-  local directory
-  for directory in "${DATA_DIR_OF["${HOST}"]}"/instances/*; do
-    if [[ -d "${directory}" ]]; then echo "${directory}"; fi
-  done
-}
-
-# ==== 10. Databases ===================================================================================================
-
-# == api.sh
-# Reads and updates databases through the Control Plane's API and the records it keeps in etcd.
-
-die_database_unreadable() {
-  local database="$1"
-  die 75 "could not read what etcd stores about database ${database}" 'run this script again'
-}
-
-# ==== 13. Hosts =======================================================================================================
-
-# == list-dropped-directories.jq
-
-# Prints each directory in $directories that belongs to a dropped instance of database $id. Reads the database's
-# stored spec. An instance is dropped if the spec no longer places its node on $host. Each directory is named
-# DATABASE-NODE-HASH.
-jq_list_dropped_directories() {
-  jq '
-    [.nodes[]? | select(IN(.host_ids[]; $host)).name] as $kept
-    | $directories / "\n" | .[]
-    | select(capture("/(?<database>[^/]+)-(?<node>n[0-9]+)-[^-/]+$")
-      | .database == $id and (IN(.node; $kept[]) | not))' "$@"
-}
-
-# ==== 7. Archives =====================================================================================================
-
-# == share.sh
-# Detects a network share that hangs. Backups may be on such a share, and the outage may have taken it down too.
-
-# Fails if the file system of a path does not answer within 3 s. Check this before using a path on a share, where an
-# access could block forever. The path need not exist. The test reads the file system's statistics, because those are
-# never cached.
-is_file_system_responding() {
-  local path="$1"
-  local status=0 timed_out=124
-  with_timeout 3 stat -f -- "${path}" || status="$?"
-  ((status != timed_out))
-} >/dev/null 2>&1
-
-# ==== 23. The next step ===============================================================================================
+# recover.sh puts all that it has observed into one JSON document. These jq programs choose the next step from that
+# document, and render the progress, the summary and the exit status. They read nothing else, and change nothing.
 
 # == print-next-step.jq
 
@@ -4578,6 +2263,7 @@ is_file_system_responding() {
 jq_print_next_step() {
   jq '
     # Chooses the next step from the state document, both for a real run and for --status. Start with the table at the end.
+    # Decides: which script runs next, and where.
     # Says which of the recovery'\''s scripts have work to do, according to the state document.
 
     # These are about a script.
@@ -4798,56 +2484,15 @@ jq_print_next_step() {
     | map(tostring) | join(";")' "$@"
 }
 
-# ==== 6. Quorum =======================================================================================================
-
-# == fencing.sh
-# Has the operator confirm that the lost servers are off. To a probe, a network partition looks the same as a power cut.
-
-# Asks the operator to confirm that each given server is off, by typing the server's name. Exits if the operator
-# declines. Servers that share a zone are confirmed together, by typing the zone's name.
-confirm_fencing() {
-  local servers="$1" retry="$2"
-  local groups group name host machines verb pronoun question
-  local -a questions
-  warn 'if the unreachable servers are running behind a network partition, a recovery causes split brain'
-  groups=$(group_hosts_by_zone "${servers}")
-  mapfile -t questions <<<"${groups}"
-  for group in "${questions[@]}"; do
-    name="${group%% *}" machines='' verb='Is' pronoun='it'
-    for host in ${group#* }; do
-      if [[ -n "${machines}" ]]; then machines+=' and ' verb='Are' pronoun='them'; fi
-      machines+="${host}${FORMER_ADDRESS_OF["${host}"]:+" at its former address, ${FORMER_ADDRESS_OF["${host}"]},"}"
-    done
-    question="${verb} ${machines} powered off or isolated, with nobody else recovering ${pronoun}? To confirm, type ${name}:"
-    if ! ask_to_confirm "${name}" "${question}"$'\n'; then
-      die 78 "${name} is not confirmed as fenced" "power ${pronoun} off or isolate ${pronoun}, then ${retry}"
-    fi
-  done
-}
-
 # ==== 21. The restore plan ============================================================================================
 # Turns what check.sh has observed into the restore plan, which the operator confirms before phase 1. Bash only collects
 # the facts. One jq program derives every decision from those facts, and from nothing else. Before each later phase,
 # guards verify that the plan still fits.
 
-# == plan.sh
-
-# Reads the facts that check.sh has collected, and prints the restore plan with a checksum, which reveals later edits.
-derive_restore_plan() {
-  local plan checksum
-  plan=$(jq_plan_restore -cS)
-  checksum=$(sha256sum <<<"${plan}")
-  jq --arg checksum "${checksum%% *}" '{format, $checksum} + del(.facts) + {facts}' <<<"${plan}"
-}
-
-# Prints the effects of the restore plan in the given file, as lines of SUBJECT KIND TEXT, for the confirmation prompt.
-list_restore_effects() { jq -r '.effects[] | "\(.subject) \(.kind) \(.text)"' "$1"; }
-
-describe_irreversible_restore_effects() { jq -r '[.irreversible[].text] | join("; ") + "."' "$1"; }
-
 # == plan-restore.jq
 
 # Reads the facts that check.sh has collected, and prints the restore plan. derive_restore_plan adds its checksum.
+# Decides: what phases 1 to 4 do.
 jq_plan_restore() {
   jq '
     # Decides whether phase 3 keeps the primary of each database node with replicas, or holds all such nodes.
@@ -4857,6 +2502,7 @@ jq_plan_restore() {
     # a missed failover, and a network partition is ruled out.
     # Only the operator can rule out a partition, because from this host it can look like a power failure.
     # Evidence of a missed failover overrides what the operator says.
+    # Decides: whether a replica may be promoted without being compared.
 
     # Returns this host'\''s entry in the list of servers.
     def own: .host as $host | .servers[] | select(.id == $host);
@@ -5107,24 +2753,55 @@ jq_plan_restore() {
       facts: .}' "$@"
 }
 
-# #### Rarer paths #####################################################################################################
+# ==== 5. State ========================================================================================================
 
-# ==== 10. Databases ===================================================================================================
+# == restore-plan.sh
+# The restore plan lists everything that phases 1 to 4 will do. check.sh writes it, and phase 1 stores it in RUN_DIR.
 
-# == records.sh
-
-# Prints the output of an etcdctl query, or exits.
-read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
-
-# Prints the etcd keys below a prefix as {KEY: VALUE}. Values that are JSON are parsed.
-get_keys_below() {
-  local prefix="$1"
-  read_etcd get -w json --prefix "${prefix}" | jq -c --arg prefix "${prefix}" '.kvs // []
-    | map({key: (.key | @base64d | ltrimstr($prefix)), value: (.value // "" | @base64d | (fromjson? // .))})
-    | from_entries'
+# Copies a restore plan to the file that --save-plan names.
+# Trusted: it writes only the file that the operator has named.
+save_restore_plan() {
+  local plan="$1"
+  cat -- "${plan}" >"${OPTIONS['--save-plan']}"
 }
 
+# ==== 1. Base =========================================================================================================
+
+# == data-directory.sh
+
+# Writes standard input to a file, which appears complete or not at all, even across a power cut.
+# Changes for its caller: writes the given file.
+write_file() {
+  local path="$1"
+  cat >"${path}.new"
+  flush_to_disk "${path}.new"
+  mv -T -- "${path}.new" "${path}"
+  flush_to_disk "${path%/*}"
+}
+
+# ==== 5. State ========================================================================================================
+
+# == incident.sh
+# The etcd key plan-recovery/incident tells every host how far the recovery has come. It has one of these values:
+#   open HOST=ACTION...               the hosts have not been verified since the restore or the last removal. ACTION is
+#                                     the operator's decision to replace or retire that host: see decisions.sh
+#   checked                           the hosts have passed verification, but the databases have not yet
+#   verified HOST... repair:DATABASE  verification has finished with these hosts in the cluster. Each database that is
+#                                     listed with `repair:` needs a repair, or has a risk that nobody has accepted
+
+save_recovery_status_to_etcd() {
+  local record="$1"
+  # Change: etcdctl put plan-recovery/incident ...
+  run etcdctl_timed put plan-recovery/incident "${record}"
+}
+
+# #### Rarer core ######################################################################################################
+
 # ==== 12. Promotion ===================================================================================================
+# A restored etcd may name a primary that has since been replaced by a failover. So a node whose primary is in doubt is
+# held: none of its instances is promoted until queries on Postgres itself have shown which one has the most commits.
+#
+# State in plan-recovery/, on disk or in etcd: holds
 
 # == doubt.sh
 # Makes a recovery more cautious when evidence arrives after phase 3 has decided which nodes to hold.
@@ -5146,13 +2823,9 @@ make_holds_wait_for_fenced_hosts() {
   done
 }
 
-# #### Helpers #########################################################################################################
+# #### Read-only #######################################################################################################
 
 # ==== 1. Base =========================================================================================================
-# Messages, options, waits, tools and files. Nothing here knows about a cluster.
-# An error says what failed and what to do next. Every wait has a limit. Data is renamed, never deleted.
-#
-# Sets: BUNDLED_TOOLS_DIR, LAST_STATE, OPTIONS, PATH, PLAN_TERMINAL_RELAY, PLAN_VERIFIED_TOOLS, WAIT_FACTOR
 
 # == child-scripts.sh
 # Some jobs, such as promotion and row repair, are scripts of their own, which other scripts start as one of their steps.
@@ -5169,15 +2842,6 @@ has_any_file() {
     if [[ -e "${path}" ]]; then return 0; fi
   done
   return 1
-}
-
-# Writes standard input to a file, which appears complete or not at all, even across a power cut.
-write_file() {
-  local path="$1"
-  cat >"${path}.new"
-  flush_to_disk "${path}.new"
-  mv -T -- "${path}.new" "${path}"
-  flush_to_disk "${path%/*}"
 }
 
 # Succeeds if a Control Plane has written its generated.config.json into a data directory. A file with only {} does not
@@ -5920,8 +3584,6 @@ read_process_status() {
 } 2>/dev/null
 
 # == time.sh
-# Every wait has a time limit, which --wait-factor multiplies for a slow disk or network. Callers pass the normal number
-# of seconds, and the functions in this file multiply it by WAIT_FACTOR.
 
 # Prints the seconds since boot. Unlike the wall clock, they never jump.
 get_uptime() {
@@ -5940,9 +3602,8 @@ with_timeout() {
   tenths=$((10#${seconds/./} * ${WAIT_FACTOR:-1}))
   read -r started _ </proc/uptime
   timeout -k 3 "$((tenths / 10)).$((tenths % 10))" "${@:2}" <&0 &
-  # The exit trap does not stop a subshell's background jobs, so forward signals to the program here. Signal its whole
-  # process group, because older releases of uutils' timeout would leave the program running.
-  if ((BASHPID != $$)); then trap 'kill -- "$!" "-$!" 2>/dev/null || true; exit 130' INT TERM; fi
+  # The exit trap does not stop a subshell's background jobs, so forward signals to the program here.
+  if ((BASHPID != $$)); then trap stop_latest_job_and_exit INT TERM; fi
   wait "$!" || status=$?
   # Some versions of `timeout` report a timeout as 125 or 137. Those have other causes too, so check the elapsed time.
   if ((status == 125 || status == 137)); then
@@ -5987,47 +3648,6 @@ die_timed_out() {
 }
 
 # == tools.sh
-
-# Puts the tools that ship in the bundle first in PATH, after verifying their checksums, and sets BUNDLED_TOOLS_DIR.
-use_bundled_tools() {
-  local architecture expected folder
-  if ((${#BUNDLED_TOOLS[@]} == 0)); then return; fi
-  architecture=$(uname -m)
-  architecture="${architecture/#x86_64/amd64}"
-  architecture="${architecture/#aarch64/arm64}"
-  expected=$(printf '%s\n' "${BUNDLED_TOOLS[@]}" | grep "  ${architecture}/") || expected=''
-
-  for folder in "${SELF%/*}"{,/..}; do
-    if [[ -z "${expected}" || ! -f "${folder}/SHA256SUMS" || ! -d "${folder}/tools/${architecture}" ]]; then
-      continue
-    fi
-    BUNDLED_TOOLS_DIR=$(realpath -- "${folder}/tools/${architecture}")
-    require_bundled_tool_checksums "${folder}/tools" "${architecture}" "${expected}"
-    PATH="${BUNDLED_TOOLS_DIR}:${PATH}"
-    debug "Using the bundled tools in ${BUNDLED_TOOLS_DIR}"
-    return
-  done
-  info "This copy of the bundle has no tools/${architecture}: using this host's tools"
-}
-
-# Verifies the checksums of the bundled tools. Skips the check if a parent script, such as recover.sh, has made it and
-# no tool has changed since. Hashing takes about a second, which would prolong the outage in each of phases 2 to 4.
-require_bundled_tool_checksums() {
-  local folder="$1" architecture="$2" expected="$3"
-  local files found
-  if files=$(get_file_attributes '%p %D %i %s %C@' "${BUNDLED_TOOLS_DIR}"/* 2>&1) \
-    && [[ "${PLAN_VERIFIED_TOOLS:-}" == "${expected} ${files}" ]]; then
-    return
-  fi
-  debug 'Verifying the bundled tools'
-  found=$(cd -- "${folder}" && get_output_allowing_failure '^1 .*(no such file|is a directory)' sha256sum -- "${architecture}"/*)
-  if [[ "${found}" != "${expected}" ]]; then
-    die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \
-      "copy the reviewed bundle again, or remove its tools/ to use this host's tools"
-  fi
-  require_executable_tools "${BUNDLED_TOOLS_DIR}"
-  export PLAN_VERIFIED_TOOLS="${expected} ${files}"
-}
 
 # Exits if this machine does not allow the bundled tools to be executed.
 require_executable_tools() {
@@ -6078,6 +3698,2392 @@ require_no_busybox() {
     die 69 "these programs are BusyBox's, and lack options that this script needs: ${applets[*]}" \
       'install coreutils (GNU or uutils), findutils, grep, gzip, tar and util-linux'
   fi
+}
+
+# ==== 2. Addresses ====================================================================================================
+# A host may come back at a different address from the one in the inventory. The variables that contain addresses are
+# rewritten when a script starts, so all other functions, and the dry run's list of changes, use the current address.
+#
+# Sets: FORMER_ADDRESS_OF, SAVED_ADDRESS_CHANGES
+# State in plan-recovery/, on disk or in etcd: addresses
+
+# == new-addresses.sh
+# A host has "moved" if its IP address differs from the inventory's. Each script begins by putting the new addresses
+# into its address variables. The rest of the script can then ignore moves.
+#
+# A script learns of moves from --address, --moved, the API's list of hosts, and the file plan-recovery/addresses.
+# Each script saves the known moves in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
+
+# Updates the address variables of hosts whose IP address has changed. Reads the file plan-recovery/addresses, and then
+# the options --moved and --address, which override it. The file comes from the first given data directory that has it.
+load_new_addresses() {
+  local directory host former address move
+  local moves="${OPTIONS[--moved]:-}"
+  declare -gA FORMER_ADDRESS_OF=()
+  for directory in "$@"; do
+    if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
+    while read -r host former address; do
+      # Apply a saved move only if the inventory still has the old address. Otherwise the bundle is newer than the move.
+      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then set_host_address "${host}" "${address}"; fi
+    done <"${directory}/plan-recovery/addresses"
+    break
+  done
+  # shellcheck disable=SC2034  # only the scripts that save address changes read it
+  SAVED_ADDRESS_CHANGES=$(if has_any_address_changed; then list_address_changes; fi)
+  if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
+  for move in ${moves//,/ }; do
+    require_valid_new_address "${move%%=*}" "${move#*=}"
+    set_host_address "${move%%=*}" "${move#*=}"
+  done
+}
+
+require_valid_new_address() {
+  local host="$1" address="$2"
+  local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
+  if [[ -z "${known}" ]]; then
+    die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
+  elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
+    die 64 "${address} is not an IP address that other hosts can reach" "to list the addresses of ${host}, run there: ip -o address"
+  elif ! is_ip_address "${known%% *}"; then
+    die 64 "the inventory has a host name for ${host} (${known%% *}), not an IP address" \
+      "make that name resolve to ${address}, and leave ${host} out of --address and --moved"
+  elif ! is_same_ip_version "${address}" "${known%% *}"; then
+    die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
+  fi
+  # Reject an address of another machine. Two hosts with the same old address run on one machine, so they may share the
+  # new address too.
+  machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
+  for other in "${!ADDRESSES_OF[@]}"; do
+    other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
+    if [[ "${other_machine}" != "${machine}" ]] && is_listed "${address}" "${other_machine} ${ADDRESSES_OF["${other}"]}"; then
+      die 78 "${address} is, or was, the address of ${other}" "give ${host} an address of its own"
+    fi
+  done
+}
+
+# Replaces a host's address in every variable that contains it, and remembers the former address. Variables that this
+# script does not define are skipped.
+set_host_address() {
+  local host="$1" address="$2"
+  local current="${ADDRESSES_OF["${host}"]%% *}" name
+  local -a names=()
+  for name in ADDRESSES_OF API_URL_OF CLIENT_URL_OF PEER_URL_OF; do
+    if declare -p "${name}" &>/dev/null; then names+=("${name}[${host}]"); fi
+  done
+  if [[ "${host}" == "${HOST:-}" ]]; then names+=(ADDRESS API_URL CLIENT_URL PEER_URL); fi
+  if [[ "${host}" == "${RECOVERY_HOST:-}" ]]; then names+=(RECOVERY_{API,ETCD,MANAGER}); fi
+  for name in "${names[@]}"; do
+    if [[ -n "${!name:-}" ]]; then printf -v "${name}" '%s' "${!name/"${current}"/${address}}"; fi
+  done
+  FORMER_ADDRESS_OF["${host}"]="${FORMER_ADDRESS_OF["${host}"]:-${current}}"
+  if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
+}
+
+# Updates the addresses of the other servers that have moved, using the API's list of hosts. For an unhealthy server,
+# the API may still list the old address, so a move that is already known takes precedence.
+detect_new_server_addresses() {
+  local host_states="$1"
+  local host state addresses known
+  while read -r host state _ addresses; do
+    if is_one_of "${host}" "${HOST}" "${RECOVERY_HOST}" || ! is_one_of "${host}" "${SERVERS[@]}"; then continue; fi
+    if has_moved "${host}" && [[ "${state}" != 'healthy' ]]; then continue; fi
+    known="${ADDRESSES_OF["${host}"]}"
+    if are_new_addresses "${addresses}" "${known}"; then set_host_address "${host}" "${addresses%% *}"; fi
+  done <<<"${host_states}"
+}
+
+# Succeeds if a host reports only IP addresses, and none of them is in the list `known`. Fails for a host that uses a
+# DNS name, because the name stays valid when the IP address changes.
+are_new_addresses() {
+  local addresses="$1" known="$2"
+  local address
+  for address in ${addresses}; do
+    if is_listed "${address}" "${known}" || ! is_ip_address "${address}"; then return 1; fi
+  done
+  [[ -n "${addresses}" ]] && is_ip_address "${known%% *}" && is_same_ip_version "${addresses%% *}" "${known%% *}"
+}
+
+has_any_address_changed() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
+
+# Succeeds if a host's IP address differs from the inventory's.
+has_moved() {
+  local host="$1"
+  [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
+}
+
+# Succeeds if this host's certificates and configuration may have an old IP address: the host has moved, or --address is
+# given. --address counts even if it matches the inventory, because the inventory may be newer than those files.
+has_own_address_changed() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
+
+# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host whose IP address differs from the one in the inventory.
+list_address_changes() {
+  local moved_host
+  for moved_host in "${!FORMER_ADDRESS_OF[@]}"; do
+    echo "${moved_host} ${FORMER_ADDRESS_OF["${moved_host}"]} ${ADDRESSES_OF["${moved_host}"]%% *}"
+  done | sort
+}
+
+# == translation.sh
+# Behind one-to-one NAT, a host's address is not on any of its network interfaces. To a script, that looks like the
+# wrong machine, or like a changed address. So the operator lists such addresses in /etc/plan-nat-addresses.
+
+list_nat_addresses() {
+  local address
+  if [[ ! -r /etc/plan-nat-addresses ]]; then return 0; fi
+  while read -r address _ || [[ -n "${address}" ]]; do
+    if [[ "${address}" == [[:alnum:]]* ]]; then get_ip_addresses "${address}" || return; fi
+  done </etc/plan-nat-addresses
+}
+
+# Succeeds if a host name or address belongs to this machine, either on a network interface or through NAT.
+is_own_address() {
+  local address="$1"
+  local translated ip_addresses ip_address
+  if has_interface_with_address "${address}"; then return 0; fi
+  translated=$(list_nat_addresses) || abort
+  if [[ -z "${translated}" ]]; then return 1; fi
+  ip_addresses=$(get_ip_addresses "${address}") || abort
+  for ip_address in ${ip_addresses}; do
+    if is_listed "${ip_address}" "${translated}"; then return 0; fi
+  done
+  return 1
+}
+
+# Prints advice for an operator whose machine is behind NAT: add its address to /etc/plan-nat-addresses.
+print_nat_advice() {
+  local address="$1"
+  echo "If a router translates ${address} to this machine (NAT): echo ${address} | tee -a /etc/plan-nat-addresses"
+}
+
+# ==== 3. Cluster ======================================================================================================
+# Clients for etcd and the Control Plane's API, and a temporary etcd for reading and editing etcd data while the Control Plane is stopped or has no quorum.
+# Credentials reach a client through its environment or a file, never as an argument.
+#
+# Sets: HOST_RECORDS, HOST_STATES, REGISTERED_HOSTS
+
+# == api.sh
+
+# Calls the Control Plane API. Takes a timeout in seconds, followed by curl's arguments.
+api_request() {
+  local seconds="$1"
+  http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
+}
+
+# Sends a GET request to the recovery host's API, and prints the response body. Fails on an HTTP error.
+api_get() {
+  local path="$1"
+  api_request 15 -f "${RECOVERY_API}${path}"
+}
+
+# Sends a GET request to the API, and prints the response as filtered by a jq program. If jq fails or prints nothing,
+# logs the reason and returns 22, which is curl's status for an HTTP error.
+api_query() {
+  local path="$1" jq_arguments=("${@:2}")
+  local body result status=0
+  body=$(api_get "${path}") || return
+  result=$(jq "${jq_arguments[@]}" <<<"${body}" 2>&1) || status=$?
+  if ! has_valid_answer '^[25] .*(jq: error \(at|parse error)|^1 .*(null|false)$|^4 $' "${status}" "${result}"; then
+    if ((status > 128)); then return "${status}"; fi
+    printf '%s\n' "${result}" >&2
+    return 1
+  fi
+  if ((status != 0)) || [[ -z "${result}" ]]; then
+    debug "Unexpected response to GET ${path}${result:+: ${result}}"
+    return 22
+  fi
+  printf '%s\n' "${result}"
+}
+
+# Prints the state of the API at a URL: serving, uninitialized (it belongs to no cluster yet), or silent (any other
+# answer, or none). /v1/version is not used for this, because it answers even without data or quorum.
+probe_api() {
+  local url="$1" seconds="${2:-5}"
+  local http_status
+  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || is_http_or_network_error \
+    || return
+  case "${http_status}" in
+    200) echo serving ;;
+    409) echo uninitialized ;;
+    *) echo silent ;;
+  esac
+}
+
+# Reads the list of hosts from the API, or fails. Sets HOST_RECORDS (the list as JSON), REGISTERED_HOSTS (the host IDs)
+# and HOST_STATES (a line ID STATE ORCHESTRATOR_ID ADDRESS... for each host).
+read_host_records() {
+  local answer
+  answer=$(api_query /v1/hosts -rc '.hosts | arrays
+    | ., (.[] | "\(.id) \(.status.state) \(.cohort.member_id) \(.peer_addresses // [] | join(" "))")') || return
+  # shellcheck disable=SC2034  # not every script reads HOST_RECORDS
+  HOST_RECORDS="${answer%%$'\n'*}" HOST_STATES=$(sed 1d <<<"${answer}") || abort
+  # shellcheck disable=SC2034  # not every script reads REGISTERED_HOSTS
+  REGISTERED_HOSTS=$(cut -d ' ' -f 1 <<<"${HOST_STATES}") || abort
+  detect_new_server_addresses "${HOST_STATES}"
+}
+
+# Succeeds if the Control Plane has a record of the host.
+is_registered() {
+  local host="$1"
+  is_listed "${host}" "${REGISTERED_HOSTS}"
+}
+
+# Prints `healthy` if all the given hosts are healthy, and otherwise the first problem. The API's word is not enough,
+# because it lists a dead host as healthy for another 30 s. So each host must also answer on its own API, or have sent a
+# heartbeat after the Unix time in the first argument.
+probe_health_of_hosts() {
+  local since="$1"
+  local statuses
+  statuses=$(api_query /v1/hosts -r '.hosts[] | "\(.id) \(.status.state) \(.status.updated_at)"') || return
+  query_each_in_parallel "${*:2}" probe_host_health "${since}" "${statuses}" | print_first_unhealthy_status
+}
+
+# Prints `healthy` if the API lists a host as healthy and the host shows signs of life. Otherwise prints the problem.
+probe_host_health() {
+  local since="$1" statuses="$2" host="$3"
+  local entry state updated_at reported api_state
+  entry=$(sed -n "s/^${host} //p" <<<"${statuses}") || return
+  read -r state updated_at <<<"${entry}"
+  if [[ "${state}" != 'healthy' ]]; then
+    echo "${host} is ${state:-not listed}"
+  elif reported=$(date -d "${updated_at}" +%s) && ((reported > since)); then
+    echo healthy
+  else
+    api_state=$(probe_api "${API_URL_OF["${host}"]:-}" 3) || return
+    if [[ "${api_state}" == 'serving' ]]; then echo healthy; else echo "${host} has not reported since ${updated_at}"; fi
+  fi
+}
+
+# Reads one health status per line, and prints the first unhealthy status. If there is none, prints `healthy`.
+print_first_unhealthy_status() { awk '$0 != "healthy" && first == "" { first = $0 } END { print first == "" ? "healthy" : first }'; }
+
+# == etcd-client.sh
+
+# Runs etcdctl with the default timeout.
+etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
+
+# Runs etcdctl with a timeout in seconds. On failure, saves etcdctl's arguments and the calling line numbers in a file.
+# exit_after_failed_query uses that file to name the failed request.
+etcdctl_within() {
+  local seconds="$1"
+  local limit status=0
+  seconds=$(add_time_for_name_lookup "${seconds}") || return
+  limit="$((seconds * ${WAIT_FACTOR:-1}))s"
+  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${limit}" --command-timeout "${limit}" "${@:2}" || status=$?
+  if ((status != 0)) && [[ -n "${SCRATCH:-}" ]]; then
+    printf '%s\n' "${BASH_LINENO[*]}" "${*:2}" >"${SCRATCH}/failed-etcd-request"
+  fi
+  return "${status}"
+}
+
+# Adds 10 s to a timeout if etcdctl's endpoint is a host name. The name lookup counts towards etcdctl's timeout, and
+# takes 5 s for each dead name server.
+add_time_for_name_lookup() {
+  local seconds="$1"
+  if [[ "${ETCDCTL_ENDPOINTS:-}" =~ //[0-9.-]*[A-Za-z][^/:]*:[0-9]+$ ]]; then seconds=$((seconds + 10)); fi
+  echo "${seconds}"
+}
+
+# Prints the prefix of all the Control Plane's etcd keys (its etcd_key_root), which is usually empty. To find the
+# prefix, this searches for the key that ends in /hosts/HOST.
+get_etcd_key_prefix() {
+  local suffix="/hosts/${HOST}"
+  local key
+  key=$(etcdctl_timed get --keys-only "${suffix}") || return
+  if [[ -z "${key}" ]]; then
+    key=$(etcdctl_timed get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
+  fi
+  printf '%s\n' "${key%"${suffix}"}"
+}
+
+# Prints the Control Plane's value for an etcd key such as /databases/ID, or nothing. Decompresses large values.
+get_control_plane_etcd_value() {
+  local key="$1"
+  local root
+  root="${KEY_ROOT-$(get_etcd_key_prefix)}" || return
+  etcdctl_timed get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
+}
+
+# == members.sh
+
+# Calls one of etcd's HTTP endpoints. These work without quorum, because they need only a client certificate. etcdctl
+# fails without quorum, because it must log in, and a login needs quorum.
+etcd_http_request() {
+  local seconds="$1"
+  http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
+}
+
+# Asks the etcd member at a client URL whether it has a leader. Prints yes, no, or silent if there is no usable answer.
+probe_etcd_has_leader() {
+  local client_url="$1" seconds="${2:-2}"
+  local health
+  health=$(etcd_http_request "${seconds}" "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") \
+    || is_http_or_network_error || return
+  case "${health}" in
+    *'"health":"true"'*) echo yes ;;
+    *'RAFT NO LEADER'*) echo no ;;
+    *) echo silent ;;
+  esac
+}
+
+# Prints the voting members that an etcd member knows of, separated by commas. This asks the peer port, which answers
+# even without a leader.
+get_known_voters() {
+  local peer_url="$1" seconds="${2:-5}"
+  etcd_http_request "${seconds}" --http1.1 "${peer_url}/members" \
+    | jq -ner 'input | map(select(.isLearner | not) | .name // "" | sub("^$"; "(unstarted)"))
+        | select(length > 0) | join(",")' 2>/dev/null
+}
+
+# Prints an etcd member's current revision, read from its /metrics endpoint.
+get_revision_from_metrics() {
+  local client_url="$1" seconds="${2:-5}"
+  etcd_http_request "${seconds}" "${client_url}/metrics" \
+    | awk '$1 == "etcd_debugging_mvcc_current_revision" { printf "%.0f\n", $2; found = 1 } END { exit !found }'
+}
+
+# Prints an etcd member's revision, read from its peer port. This works even if the member has had no leader since it
+# started. Its client port does not answer in that state.
+get_revision_from_peer_port() {
+  local peer_url="$1" seconds="${2:-${DEADLINE_ETCD}}"
+  etcd_http_request "${seconds}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
+    | jq -ne 'input.header.revision | numbers' 2>/dev/null
+}
+
+# Prints the state of a server, from the first of its addresses that answers:
+#   serving                          it has a leader
+#   running REVISION VOTERS LEADER   its etcd answers, but shows no leader. REVISION may be `unknown`. LEADER is `no`
+#                                    if etcd reported "no leader", or `silent` if only its peer port answers
+#   uninitialized                    it has no data
+#   unreachable                      no port accepts a connection, which does not prove that it is off
+#   unknown                          a port is open, but there is no usable answer
+# The default connection timeout, 1.3 s, leaves time for TCP to retransmit one lost packet.
+probe_server() {
+  local host="$1" seconds="${2:-1.3}"
+  local addresses="${ADDRESSES_OF["${host}"]}" address api_url client_url peer_url listening
+  # If this host's IP address has changed, its certificate may not cover the new one yet, so probe it on loopback.
+  if [[ "${host}" == "${HOST}" ]] && has_own_address_changed; then addresses='127.0.0.1'; fi
+  for address in ${addresses}; do
+    api_url=$(get_url_with_address "${API_URL_OF["${host}"]}" "${address}") || return
+    client_url=$(get_url_with_address "${CLIENT_URL_OF["${host}"]}" "${address}") || return
+    peer_url=$(get_url_with_address "${PEER_URL_OF["${host}"]}" "${address}") || return
+    listening=$(get_listening_endpoints "${seconds}" "${api_url}" "${client_url}" "${peer_url}") || return
+    if [[ -n "${listening}" ]]; then
+      probe_server_at_urls "${api_url}" "${client_url}" "${peer_url}" || return
+      return
+    fi
+  done
+  echo unreachable
+}
+
+# Does the work of probe_server for one address with an open port. If etcd has not said whether it has a leader, the API
+# is asked too, because it serves only with quorum.
+probe_server_at_urls() {
+  local api_url="$1" client_url="$2" peer_url="$3"
+  local state api_state='silent'
+  state=$(probe_etcd_member "${client_url}" "${peer_url}") || return
+  if [[ "${state}" == 'unknown' || "${state}" == *' silent' ]]; then api_state=$(probe_api "${api_url}" 2) || return; fi
+  case "${api_state}:${state}" in
+    serving:* | uninitialized:unknown) echo "${api_state}" ;;
+    *) echo "${state}" ;;
+  esac
+}
+
+# Prints the state of one etcd member: `serving`, `running ...` or `unknown`, as described for probe_server. Every script
+# of a recovery, and triage.sh, judges a member with this probe. `seconds` optionally limits each request.
+probe_etcd_member() {
+  local client_url="$1" peer_url="$2" seconds="${3:-}"
+  local has_leader voters revision
+  has_leader=$(probe_etcd_has_leader "${client_url}" "${seconds}") || return
+  if [[ "${has_leader}" == 'yes' ]]; then
+    echo serving
+  elif voters=$(get_known_voters "${peer_url}" "${seconds}"); then
+    if [[ "${has_leader}" == 'silent' ]] || ! revision=$(get_revision_from_metrics "${client_url}" "${seconds}"); then
+      revision=$(retry_once get_revision_from_peer_port "${peer_url}" "${seconds}") || revision='unknown'
+    fi
+    echo "running ${revision} ${voters} ${has_leader}"
+  else
+    echo unknown
+  fi
+}
+
+# Probes a server, and prints its name and state on one line, such as `host-2 serving`.
+describe_server() {
+  local seconds="$1" host="$2"
+  printf '%s ' "${host}"
+  probe_server "${host}" "${seconds}"
+}
+
+# == voters.sh
+
+# Prints NAME CLIENT_URLS for each voting member. The peer port is tried first, because it needs no login. etcdctl is
+# the fallback, because a client host may be unable to reach the peer port.
+list_voting_members() {
+  local voters
+  voters=$(etcd_http_request 5 --http1.1 "${PEER_URL_OF["${RECOVERY_HOST}"]}/members" \
+    | jq -ner '[input[] | select(.name and (.isLearner | not)) | "\(.name) \(.clientURLs | join(","))"][]' 2>/dev/null) \
+    || voters=$(etcdctl_timed member list | awk -F ', ' '$2 == "started" && $NF == "false" { print $3, $5 }') || return
+  echo "${voters}"
+}
+
+# ==== 4. Service ======================================================================================================
+
+# == bundle.sh
+
+# Reads the command line, enters this script's directory, verifies the files in it, and sets HOST.
+initialize_from_bundle() {
+  local changed command_line
+  parse_options "$@"
+  printf -v command_line ' %q' "$0" "$@"
+  if ((EUID != 0)); then die 77 'this script must run as root' "sudo bash${command_line}"; fi
+  find_sudo_process
+  require_no_busybox
+  cd -- "${SELF%/*}/"
+  if [[ -f SHA256SUMS ]] && ! has_matching_checksums . --ignore-missing SHA256SUMS; then
+    changed=$(list_changed_files) || true
+    die 78 "files in this bundle have been changed or are incomplete: ${changed}" 'copy the reviewed bundle again'
+  fi
+  use_bundled_tools
+  require_commands jq curl ip
+  HOST="${OPTIONS[--host]:-}"
+  load_new_addresses "${DATA_DIR_OF[@]}"
+  if [[ -n "${OPTIONS[--address]:-}" ]]; then require_valid_address_option; fi
+  identify_local_host
+  if [[ -f SHA256SUMS ]]; then report_missing_scripts; fi
+}
+
+# Warns if the bundle lacks some of this host's scripts. That is not an error, because this recovery may not need them.
+report_missing_scripts() {
+  local missing
+  load_bundle_contents
+  missing=$(list_missing_files | grep '\.sh$') || return 0
+  warn "this copy of the bundle lacks ${missing//$'\n'/, }. Copy the reviewed bundle again if you can"
+}
+
+# Prints the files that do not match SHA256SUMS, and fails if there are any.
+list_changed_files() { sha256sum --check --quiet --strict --ignore-missing SHA256SUMS 2>/dev/null; }
+
+# Reads from SHA256SUMS what the bundle should contain. Sets LISTED_FILES (all its files), HOST_OF_SCRIPT (the host that
+# each numbered script belongs to) and INCLUDED_HOSTS (the hosts that have a script in this copy).
+load_bundle_contents() {
+  local path
+  declare -gA HOST_OF_SCRIPT=() INCLUDED_HOSTS=()
+  mapfile -t LISTED_FILES <SHA256SUMS
+  LISTED_FILES=("${LISTED_FILES[@]#*  }")
+  for path in "${LISTED_FILES[@]}"; do
+    if [[ ! "${path}" =~ ^([a-z0-9-]+)/[1-8]-[a-z-]+\.sh$ ]]; then continue; fi
+    HOST_OF_SCRIPT["${path}"]="${BASH_REMATCH[1]}"
+    if [[ -e "${path}" ]]; then INCLUDED_HOSTS["${BASH_REMATCH[1]}"]=1; fi
+  done
+}
+
+# Succeeds if this copy of the bundle leaves out a host's scripts on purpose, as the per-host archives of `plan pack`
+# do. The omission counts as deliberate if all of that host's scripts are missing, while another host has some.
+is_host_omitted_from_bundle() {
+  local host="$1"
+  ((${#INCLUDED_HOSTS[@]} > 0)) && [[ -z "${INCLUDED_HOSTS["${host}"]:-}" ]]
+}
+
+# Succeeds if this copy of the bundle leaves out other hosts' scripts, as the per-host archives of `plan pack` do.
+is_per_host_archive() {
+  local host
+  for host in "${HOST_OF_SCRIPT[@]}"; do
+    if is_host_omitted_from_bundle "${host}"; then return 0; fi
+  done
+  return 1
+}
+
+# Prints the files that SHA256SUMS lists, but that are missing from this copy of the bundle. Files that a per-host
+# archive leaves out on purpose are not printed.
+list_missing_files() {
+  local path
+  for path in "${LISTED_FILES[@]}"; do
+    if [[ -z "${path}" ]] || [[ -f "${path}" && ! -L "${path}" ]]; then continue; fi
+    if [[ -e "${path}" || -L "${path}" ]]; then
+      echo "${path}"
+    elif [[ -n "${HOST_OF_SCRIPT["${path}"]:-}" ]]; then
+      is_host_omitted_from_bundle "${HOST_OF_SCRIPT["${path}"]}" || echo "${path}"
+    elif [[ "${path}" != 'AUDIT.html' ]] || ! is_per_host_archive; then
+      echo "${path}"
+    fi
+  done
+}
+
+# == credentials.sh
+
+# Prints an error message if any credential file in a data directory is empty or truncated. The Control Plane does not
+# fsync these files, so a power cut soon after the host has joined can damage them.
+describe_damaged_credentials() {
+  local directory="$1"
+  local damaged
+  damaged=$(list_damaged_credential_files "${directory}") || return
+  if [[ -z "${damaged}" ]]; then return 0; fi
+  echo "the credentials in ${directory} are empty or incomplete (${damaged}), so the Control Plane cannot start here. A power cut soon after a join can cause this"
+}
+
+# Exits if ca.crt is the only damaged credential file. That case has a simple fix: copy the file from any other host.
+require_intact_ca_certificate() {
+  local directory="$1"
+  local damaged
+  damaged=$(list_damaged_credential_files "${directory}")
+  if [[ "${damaged}" == 'ca.crt' ]]; then
+    die 78 "${directory}/certificates/ca.crt is empty or incomplete" \
+      'copy certificates/ca.crt from another host of the cluster or from a backup archive, then run this script again'
+  fi
+}
+
+# Prints the names of the empty or truncated credential files in a data directory, separated by commas.
+list_damaged_credential_files() {
+  local directory="$1"
+  local file damaged=''
+  if ! has_generated_config "${directory}"; then return 0; fi
+  if is_file_truncated "${directory}/generated.config.json" '\}[[:space:]]*$'; then damaged='generated.config.json'; fi
+  for file in "${directory}"/certificates/{ca.crt,etcd-{user,server}.{crt,key}}; do
+    if is_file_truncated "${file}" '-----END [A-Z0-9 ]+-----'; then damaged+="${damaged:+, }${file##*/}"; fi
+  done
+  echo "${damaged}"
+}
+
+# Succeeds if a file is readable but cut short, which means that it lacks the given ending (a regular expression).
+is_file_truncated() {
+  local file="$1" ending="$2"
+  local text
+  [[ -r "${file}" ]] || return
+  IFS= read -rd '' text <"${file}" || true # stops at a NUL byte, which a power cut can leave in a file
+  [[ ! "${text}" =~ ${ending} ]]
+}
+
+# Exports the etcd credentials from a data directory for etcdctl. The password goes into the environment, because any
+# user can read a command line.
+load_credentials() {
+  local directory="$1"
+  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
+  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
+  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
+  export ETCDCTL_USER=''
+  if [[ ! -r "${directory}/generated.config.json" ]]; then return 1; fi
+  ETCDCTL_USER=$(jq -Rsr 'fromjson? | objects | select(.etcd_username and .etcd_password)
+    | "\(.etcd_username):\(.etcd_password)"' "${directory}/generated.config.json") || abort
+  [[ -n "${ETCDCTL_USER}" ]]
+}
+
+# == hosts.sh
+# Decides at run time which host this machine is, which host is the recovery host, and which host a script acts on. (A
+# script in a host's own folder has that host's values compiled in.) These functions only pick hosts from the inventory.
+# The preflight checks then verify the choice.
+
+# Sets RECOVERY_HOST to the first of these that exists: the option --recovery-host, the only recovery host that the
+# inventory allows, or this function's argument.
+select_recovery_host() {
+  local host="${1:-}"
+  if ((${#RECOVERY_HOSTS[@]} == 1)); then host="${RECOVERY_HOSTS[0]}"; fi
+  host="${OPTIONS['--recovery-host']:-${host}}"
+  if [[ -z "${host}" ]]; then
+    die 64 'this script needs to know which server is the recovery host' 'add --recovery-host HOST, or run bash recover.sh, which finds it'
+  fi
+  require_possible_recovery_host "${host}"
+  use_recovery_host "${host}"
+}
+
+# Exits if this bundle cannot use the given host as the recovery host.
+require_possible_recovery_host() {
+  local host="$1"
+  if ! is_one_of "${host}" "${SERVERS[@]}"; then
+    die 64 "${host} is not a server" "choose from: ${RECOVERY_HOSTS[*]}"
+  elif ! is_one_of "${host}" "${RECOVERY_HOSTS[@]}"; then
+    die 64 "this bundle can recover only on ${RECOVERY_HOSTS[*]}" "recover on ${host} ${OTHER_BUNDLE_ADVICE}, or else on ${RECOVERY_HOSTS[*]}"
+  fi
+}
+
+# Sets RECOVERY_HOST and its endpoints. Also sets PLAN, the prefix in the names of the recovery directories.
+# shellcheck disable=SC2034  # no script reads all of these
+use_recovery_host() {
+  local address
+  RECOVERY_HOST="$1"
+  PLAN="${CLUSTER}-${RECOVERY_HOST}-${RUN_DIGEST}" PREPARE_SCRIPT="${RECOVERY_HOST}/1-prepare.sh"
+  RECOVERY_API="${API_URL_OF["${RECOVERY_HOST}"]}" RECOVERY_ETCD="${CLIENT_URL_OF["${RECOVERY_HOST}"]}"
+  address="${RECOVERY_API#*://}"
+  RECOVERY_MANAGER="${address%:*}:2377"
+  set_rejoin_advice "${HOST}"
+}
+
+# Sets REJOIN_ADVICE to what the operator can do if a host has lost its credentials.
+# shellcheck disable=SC2034  # only some scripts read it
+set_rejoin_advice() {
+  local host="$1"
+  REJOIN_ADVICE="run on ${RECOVERY_HOST}: bash recover.sh --replace ${host} --remove-running ${host}; then on ${host}: bash recover.sh"
+  if [[ "${host}" == "${RECOVERY_HOST}" ]]; then REJOIN_ADVICE="restore the credentials of ${host} from a backup archive"; fi
+}
+
+# == machine.sh
+
+# Exits unless --address names an address of this machine, and comes with --host.
+require_valid_address_option() {
+  local address="${OPTIONS[--address]}" translation
+  if [[ -z "${HOST}" ]]; then die 64 '--address needs --host' 'add --host HOST, to say which host this machine is'; fi
+  if ! is_own_address "${address}"; then
+    translation=$(print_nat_advice "${address}")
+    die 78 "this machine does not have the address ${address}" "use one of this machine's addresses (ip -o address). ${translation}"
+  fi
+}
+
+# Works out which of the inventory's hosts this machine is, by machine ID or else by IP address, and sets HOST. If
+# several hosts run on this machine, --host chooses one.
+identify_local_host() {
+  local matches translation
+  matches=$(get_hosts_by_machine_id)
+  if [[ -z "${matches}" ]]; then matches=$(get_hosts_by_address | sort -u | paste -sd ' '); fi
+  HOST="${OPTIONS[--host]:-${matches}}"
+  if [[ -z "${matches}" ]]; then
+    look_up_host "${ADDRESSES_OF["${HOSTS[0]}"]%% *}" >/dev/null # the cause may be that no name server answers
+    translation=$(print_nat_advice ADDRESS)
+    die 78 'this machine has an address that matches no host in this bundle' \
+      "run this on one of: ${HOSTS[*]}. If this is one of them at a new address, add --host HOST --address ADDRESS. ${translation}"
+  elif [[ "${HOST}" == *' '* ]]; then
+    die 64 "several hosts run on this machine: ${matches}" 'choose one with --host HOST'
+  elif ! is_listed "${HOST}" "${matches}"; then
+    die 78 "this machine is ${matches}, not ${HOST}" "run this on ${HOST}"
+  fi
+}
+
+get_hosts_by_machine_id() {
+  local host actual
+  local -a found=()
+  if [[ ! -r /etc/machine-id ]]; then return 0; fi
+  actual=$(</etc/machine-id)
+  for host in "${HOSTS[@]}"; do
+    if [[ "${MACHINE_ID_OF["${host}"]:-none}" == "${actual}" ]]; then found+=("${host}"); fi
+  done
+  echo "${found[*]}"
+}
+
+# Prints the hosts whose address belongs to this machine. Looks up names in parallel, in case DNS is down too.
+get_hosts_by_address() {
+  local own
+  # 127.0.1.1 counts as an address of this machine, because Debian resolves the machine's name to it.
+  own=$(
+    list_nat_addresses
+    ip -o address | awk '{ sub("/.*", "", $4); print $4 } END { print "127.0.1.1" }'
+  )
+  query_each_in_parallel "${HOSTS[*]}" print_host_if_at_addresses "${own}"
+}
+
+# Prints a host's name if the host has one of the given IP addresses.
+print_host_if_at_addresses() {
+  local addresses="$1" host="$2"
+  local ip_addresses
+  ip_addresses=$(query_each_in_parallel "${ADDRESSES_OF["${host}"]}" get_ip_addresses) || return
+  if has_match -xF "${addresses}" <<<"${ip_addresses}"; then echo "${host}"; fi
+}
+
+# Succeeds if a host's original machine is known to be up. A response from the host's address is not enough, because a
+# replacement machine may reuse that address. So this looks for something that a replacement would lack: the original
+# machine's place in the orchestrator, a listening etcd, or an initialized API.
+is_old_machine_up() {
+  local host="$1"
+  local api_url="${API_URL_OF["${host}"]:-}" state
+  is_machine_answering "${api_url}" || return
+  if describe_if_machine_ready "${host}" >/dev/null || is_listening "${PEER_URL_OF["${host}"]:-}" 1.3; then
+    return 0
+  fi
+  is_listening "${api_url}" 1.3 || return
+  state=$(probe_api "${api_url}" 2) || abort
+  [[ "${state}" != 'uninitialized' ]]
+}
+
+# Prints each given host whose machine does not respond at all: it neither accepts nor refuses a connection.
+list_unresponsive_hosts() {
+  local hosts="$1"
+  query_each_in_parallel "${hosts}" print_host_if_unresponsive
+}
+
+print_host_if_unresponsive() {
+  local host="$1"
+  if ! is_machine_answering "${API_URL_OF["${host}"]}"; then echo "${host}"; fi
+}
+
+# == swarm/docker.sh
+
+# Runs a Docker command without retries, for probes. The timeout allows for Docker's 20 s wait for a Swarm leader.
+docker_once() { with_timeout 30 'docker' "$@"; }
+
+# Prints a value from the cached output of "docker info". The argument is a jq filter.
+get_docker_info() {
+  local filter="$1"
+  jq -r "${filter} // empty" <<<"${DOCKER_INFO}"
+}
+
+# Prints a Swarm service's replica count. Gives up after 3 s, rather than wait for the Swarm to find a leader.
+probe_replicas() {
+  local service="$1"
+  with_timeout 3 'docker' service inspect "${service}" | jq -ne 'input[0].Spec.Mode.Replicated.Replicas | numbers'
+} 2>/dev/null
+
+# Prints all Swarm nodes as a JSON array. Unlike get_swarm_nodes, this does not retry while the Swarm has no leader.
+probe_swarm_nodes() {
+  local listing
+  local -a ids
+  listing=$(docker_once node ls --quiet) || return
+  mapfile -t ids <<<"${listing}"
+  docker_once node inspect "${ids[@]}"
+} 2>/dev/null
+
+# Prints `elected` if the Swarm has a leader, and otherwise `none`. Without a leader, "docker node ls" fails or hangs.
+probe_swarm_leader() {
+  local error status=0
+  local leaderless='does not have a leader|no elected cluster leader|deadline ?exceeded|code = (unavailable|canceled)'
+  local no_manager='not a swarm manager|swarm is encrypted|certificates have expired'
+  error=$(docker_once node ls --quiet 2>&1 >/dev/null) || status=$?
+  if ! has_valid_answer "^124 |^1 .*(${leaderless}|${no_manager})" "${status}" "${error}"; then
+    printf '%s\n' "${error}" >&2
+    return "${status}"
+  fi
+  if ((status == 0)); then echo elected; else echo none; fi
+}
+
+# == swarm/placement.sh
+
+# Prints the state of the Swarm node that a service runs on, such as ready or down.
+probe_service_node_state() {
+  local service="$1"
+  local node task
+  node=$(docker_once service inspect "${service}" | jq -r '[.[0].Spec.TaskTemplate.Placement.Constraints[]?
+    | capture("^ *node.(id|hostname) *== *(?<node>[^ ]+)").node] | last // empty') || return
+  if [[ -z "${node}" ]]; then # the service is placed by a node label, so use its latest task's node
+    task=$(docker_once service ps -q "${service}" | sed -n 1p) || return
+    node=$(docker_once inspect "${task}" | jq -r '.[0].NodeID // empty') || return
+  fi
+  probe_swarm_node_state "${node}"
+} 2>/dev/null
+
+# Prints the state of a Swarm node, such as ready or down.
+probe_swarm_node_state() {
+  local node="$1"
+  docker_once node inspect --format '{{.Status.State}}' "${node:-none}" | grep .
+} 2>/dev/null
+
+# Looks for a ready Swarm node at one of a host's addresses, and prints `ready as NODE_ID`. If there is none, prints the
+# state of the node on which the host's service is placed.
+probe_client_swarm_node() {
+  local host="$1"
+  local address ip_addresses node
+  ip_addresses=$(for address in ${ADDRESSES_OF["${host}"]}; do get_ip_addresses "${address}" || return; done) || return
+  node=$(probe_swarm_nodes | jq -nr --arg addresses "${ip_addresses}" 'input
+    | map(select(.Status | .State == "ready" and (.Addr | IN($addresses | splits("\n")))))
+    | max_by(.CreatedAt).ID | strings') || return
+  if [[ -n "${node}" ]]; then echo "ready as ${node}"; else probe_service_node_state "${SERVICE_OF["${host}"]}"; fi
+}
+
+# Succeeds if a host's replacement machine has joined the Swarm, but the host's service is still pinned to the old node.
+has_replacement_swarm_node() {
+  local host="$1"
+  local pinned state
+  pinned=$(with_timeout 3 'docker' service inspect "${SERVICE_OF["${host}"]}" 2>/dev/null | jq -r '
+    .[0].Spec.TaskTemplate.Placement.Constraints[]? | capture("^ *node.id *== *(?<id>[^ ]+)").id') || return 1 # not a manager
+  state=$(probe_client_swarm_node "${host}") || return 1 # the host has neither a new nor an old Swarm node
+  [[ -n "${pinned}" && "${state}" == 'ready as '* && "${state##* }" != "${pinned}" ]]
+}
+
+# Succeeds if the Swarm lists a host's old node as ready, which shows that the host's original machine is up. Prints
+# that evidence as a phrase for an error message.
+describe_if_machine_ready() {
+  local host="$1"
+  local state
+  state=$(probe_service_node_state "${SERVICE_OF["${host}"]:-none}") || return # needs a Swarm manager with quorum
+  [[ "${state}" == 'ready' ]] && echo 'its old node is ready in the Swarm'
+}
+
+# == swarm/service.sh
+
+# Prints `stopped` if another host's Control Plane is known to be stopped: its Swarm node is ready, and its service is
+# scaled to 0. Otherwise prints what was found, or `silent` if the service cannot be read.
+probe_remote_control_plane() {
+  local host="$1"
+  local replicas node_state
+  if ! replicas=$(probe_replicas "${SERVICE_OF["${host}"]}"); then
+    echo silent
+  elif [[ "${replicas}" != 0 ]]; then
+    echo "its replica count is ${replicas}"
+  elif node_state=$(probe_service_node_state "${SERVICE_OF["${host}"]}") && [[ "${node_state}" == 'ready' ]]; then
+    echo stopped
+  else
+    echo "its node is ${node_state:-silent}"
+  fi
+}
+
+# == swarm/starting.sh
+
+# Prints `starting` if a Swarm service is running or about to run, and otherwise `down`. A Swarm without a leader starts
+# no service. Even so, this prints `starting` in the first 45 s after Docker starts, because a leader may yet be found.
+probe_service_starting_or_down() {
+  local service="$1"
+  local containers replicas docker_start now state='down'
+  containers=$(docker_once ps --quiet --filter "label=com.docker.swarm.service.name=${service}") || containers=''
+  if [[ -n "${containers}" ]]; then
+    state='starting'
+  elif replicas=$(probe_replicas "${service}"); then
+    if ((replicas > 0)); then state='starting'; fi
+  elif [[ -e /run/docker.pid ]]; then
+    docker_start=$(get_modification_time /run/docker.pid) && now=$(date +%s) || return
+    if ((now >= docker_start && now - docker_start < 45 * WAIT_FACTOR)); then state='starting'; fi
+  fi
+  echo "${state}"
+}
+
+# == zones.sh
+# Groups hosts by zone, so that the operator answers one question for each lost zone. The zones are read from plan.json
+# at run time, so that renaming a zone does not change any reviewed script.
+
+# Groups hosts by zone for a prompt, and prints a line NAME HOST... for each group. NAME is the zone that the hosts
+# share. Any other host is a group by itself, and NAME is that host. Zones and hosts never have the same name. If
+# plan.json is missing, every host is a group by itself.
+group_hosts_by_zone() {
+  local hosts="$1"
+  local plan="${SELF%/*}/plan.json"
+  if [[ ! -f "${plan}" ]]; then plan='/dev/null'; fi
+  jq_group_by_zone -rn --arg hosts "${hosts}" "${plan}"
+}
+
+# == group-by-zone.jq
+
+# Groups the space-separated $hosts by zone, for group_hosts_by_zone. Reads the zones from plan.json, if that
+# exists. The groups are ordered by the position of their first host in $hosts.
+jq_group_by_zone() {
+  jq '
+    ([inputs.cluster.hosts[] | {(.id): .zone}] | add) as $zone_of
+    | $hosts / " " | to_entries | group_by($zone_of[.value] // .value) | sort_by(.[0].key)[] | map(.value)
+    | [if length > 1 then $zone_of[first] else first end] + . | join(" ")' "$@"
+}
+
+# ==== 5. State ========================================================================================================
+
+# == decisions.sh
+
+# Loads the operator's decisions to replace or retire lost hosts into LOST_HOST_ACTION_OF. The argument is the value of
+# the etcd key plan-recovery/incident. A caller that cannot read the key must stop, because an empty argument would be
+# taken as "no decisions".
+load_lost_host_decisions() {
+  local record="$1"
+  local entry entries=''
+  declare -gA LOST_HOST_ACTION_OF=()
+  if is_restoring_etcd; then
+    if has_recovery_file fates; then entries=$(<"${RUN_DIR}/fates"); fi
+  elif [[ "${record}" == open* ]]; then
+    entries="${record#open}"
+  fi
+  for entry in ${entries}; do LOST_HOST_ACTION_OF["${entry%=*}"]="${entry#*=}"; done
+}
+
+# Prints HOST=replace or HOST=retire for each host that the operator has declared permanently lost, in inventory order.
+format_lost_host_decisions() {
+  local host entries=''
+  for host in "${HOSTS[@]}"; do
+    if [[ -n "${LOST_HOST_ACTION_OF["${host}"]:-}" ]]; then entries+="${entries:+ }${host}=${LOST_HOST_ACTION_OF["${host}"]}"; fi
+  done
+  echo "${entries}"
+}
+
+# Adds the permanently lost hosts from the command line to LOST_HOST_ACTION_OF. --retire lists hosts to retire. --also
+# lists further hosts to replace, but does not override an earlier decision to retire a host.
+add_lost_hosts_from_options() {
+  local host lost="${OPTIONS[--also]:-}" retired="${OPTIONS[--retire]:-}"
+  for host in ${lost//,/ }; do LOST_HOST_ACTION_OF["${host}"]="${LOST_HOST_ACTION_OF["${host}"]:-replace}"; done
+  for host in ${retired//,/ }; do LOST_HOST_ACTION_OF["${host}"]='retire'; done
+  unset 'LOST_HOST_ACTION_OF[${HOST}]'
+}
+
+# Succeeds if this is the recovery host and it is still restoring etcd: phase 1 has begun, and phase 4 has not finished.
+is_restoring_etcd() {
+  [[ "${HOST}" == "${RECOVERY_HOST}" ]] && is_recovery_in_state begun restored started && ! has_finished_phase_4
+}
+
+# == incident.sh
+
+get_recovery_status_from_etcd() { etcdctl_timed get --print-value-only plan-recovery/incident; }
+
+# Succeeds if the cluster has been verified, and no restore or change of hosts has happened since. The argument is the
+# value of the etcd key plan-recovery/incident.
+is_cluster_verified() {
+  local record="$1"
+  has_same_items "${record%% repair:*}" "verified ${REGISTERED_HOSTS//$'\n'/ }"
+}
+
+# Succeeds if losing the given hosts (separated by commas) begins a new incident, because the previous one has ended with
+# a verification that these hosts have passed. `record` is the value of the etcd key plan-recovery/incident.
+is_new_incident() {
+  local record="$1" lost="$2"
+  local host
+  is_cluster_verified "${record}" || return
+  for host in ${lost//,/ }; do
+    if is_registered "${host}"; then return 0; fi
+  done
+  return 1
+}
+
+# Prints the databases for which the last verification has asked the operator to decide something, separated by commas.
+# The argument is the value of the etcd key plan-recovery/incident.
+get_databases_awaiting_decision() {
+  local record="$1"
+  if [[ "${record}" == *' repair:'* ]]; then
+    record="${record#* repair:}"
+    echo "${record// repair:/, }"
+  fi
+}
+
+# == progress.sh
+# Works out how far a recovery has come on this host, from its record of finished steps.
+# Two facts count even if the record lacks them: the original data has been set aside, and the start guard is open. A
+# power cut can come between a change and its line in the record, and the record may have been deleted by accident.
+
+# Prints the state of the recovery in a directory. That is its stage (see get_recovery_stage), or one of these:
+#   quorum-intact   the recovery only replaces hosts of a cluster that has kept its quorum, so nothing was restored
+#   superseded      a later recovery has begun
+#   rolling-back    a rollback has begun
+#   rolled-back     the rollback has finished
+get_recovery_state() {
+  local RUN_DIR="$1"
+  local -A RECORDED
+  load_step_record || return
+  if [[ -n "${RECORDED['quorum-intact']:-}" ]]; then
+    echo quorum-intact
+  elif [[ -n "${RECORDED[superseded]:-}" ]]; then
+    echo superseded
+  elif [[ -n "${RECORDED[undo]:-}" || "${RUN_DIR##*/}" == *.undone* ]]; then
+    echo rolled-back
+  elif [[ -e "${RUN_DIR}/undone" ]]; then
+    echo rolling-back
+  else
+    get_recovery_stage "${RUN_DIR}"
+  fi
+}
+
+# Prints the furthest stage that the recovery in a directory has reached, even if it was rolled back or superseded.
+#   on the recovery host   none, begun, restored, started (the restored cluster may have accepted writes), finished
+#   on any other host      none, begun, cleared (the host has set its old etcd data aside), rejoined
+get_recovery_stage() {
+  local RUN_DIR="$1"
+  local -A RECORDED
+  load_step_record || return
+  if [[ -n "${RECORDED[verify]:-}" ]]; then
+    echo finished
+  elif [[ -n "${RECORDED[started]:-}${RECORDED[start]:-}" ]] || has_allowed_restored_etcd_start "${RUN_DIR}"; then
+    echo started
+  elif [[ -n "${RECORDED[reattach]:-}${RECORDED[join]:-}" ]] \
+    || [[ -n "${RECORDED['client-clear']:-}${RECORDED['client-restart']:-}" ]]; then
+    echo rejoined
+  elif [[ -n "${RECORDED[cleared]:-}" ]]; then
+    echo cleared
+  elif [[ -n "${RECORDED[restore]:-}${RECORDED[rewrite]:-}" || -e "${RUN_DIR}/before/etcd" ]]; then
+    echo restored
+  elif [[ -n "${RECORDED[prepare]:-}" ]] || has_any_file "${RUN_DIR}"/{id,before}; then
+    echo begun
+  else
+    echo none
+  fi
+}
+
+# Succeeds if this is the recovery host, and phase 4 has allowed its Control Plane to start. Two things must exist:
+#   joined/RECOVERY_ID   the directory that the start guard requires. Phase 4 creates it, but so does a rejoining host
+#   source               a file that only the recovery host has
+has_allowed_restored_etcd_start() {
+  local directory="$1"
+  [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
+}
+
+# Prints the directory of the latest recovery under plan-recovery/, whichever bundle began it, or nothing. Recoveries
+# are compared by modification time, because their numbers restart at 1 on a rebuilt recovery host.
+get_current_recovery_dir() {
+  local parent="$1"
+  local RUN_DIR current=''
+  local -A RECORDED
+  for RUN_DIR in "${parent}"/*-[0-9]*; do # avoids snapshots/, which may be a network mount that hangs
+    if [[ ! -e "${RUN_DIR}/id" ]]; then continue; fi
+    load_step_record || return
+    if [[ -n "${RECORDED[superseded]:-}" ]]; then continue; fi
+    if [[ -z "${current}" || "${RUN_DIR}/id" -nt "${current}/id" ]]; then current="${RUN_DIR}"; fi
+  done
+  printf '%s\n' "${current}"
+}
+
+# Succeeds if the recovery in RUN_DIR is in one of these states.
+is_recovery_in_state() {
+  local state
+  state=$(get_recovery_state "${RUN_DIR}") || abort
+  is_one_of "${state}" "$@"
+}
+
+# Succeeds if the recovery in RUN_DIR cannot be continued: it was rolled back or superseded, or restored nothing.
+is_recovery_abandoned() { is_recovery_in_state rolling-back rolled-back superseded quorum-intact; }
+
+# == restore-plan.sh
+
+# Exits unless any file named by --save-plan can be created, or is empty. Somebody may have approved an earlier plan there.
+require_writable_plan_file() {
+  local file="${OPTIONS['--save-plan']:-}"
+  if [[ -z "${file}" ]]; then
+    return 0
+  elif [[ ! -e "${file}" ]]; then
+    if [[ ! -d "${file%/*}/" || ! -w "${file%/*}/" ]]; then
+      die 64 "cannot create ${file}" 'give --save-plan a file in a writable directory'
+    fi
+  elif [[ ! -f "${file}" || -s "${file}" ]]; then
+    die 64 "${file} exists already" 'give --save-plan another file name'
+  fi
+}
+
+# Prints a field of the restore plan that phase 1 has stored for this recovery, or nothing if it cannot be read.
+get_restore_plan_field() {
+  local filter="$1"
+  if [[ ! -e "${RUN_DIR}/restore-plan.json" ]]; then return 0; fi
+  jq -Rsrc "fromjson? | objects | ${filter} | values" "${RUN_DIR}/restore-plan.json"
+}
+
+# Succeeds if the restored etcd data is known to name the current primaries, with no failover since. The restore plan
+# records that answer. Earlier releases had no restore plan, and recorded it in the marker file `current`.
+is_restored_data_current() {
+  local rule
+  if has_recorded_step doubted; then return 1; fi # phase 4 has overruled the restore plan
+  rule=$(get_restore_plan_field .promotion.rule) || abort
+  [[ "${rule}" == 'keep-primaries' ]] || { [[ -z "${rule}" ]] && has_recovery_file current; }
+}
+
+# == run-directory.sh
+# Each recovery has a directory on each host, RUN_DIR. These functions choose it and create it.
+
+# Succeeds if the named file exists in RUN_DIR. To learn how far a recovery has come, use get_recovery_state instead.
+has_recovery_file() {
+  local name="$1"
+  [[ -e "${RUN_DIR}/${name}" ]]
+}
+
+# Succeeds if this bundle may continue the recovery with the given ID. The recovery must have begun on RECOVERY_HOST,
+# with this bundle or with one that differs only in its timeouts. Such bundles have different IDs (PLAN), so they are
+# recognized by PLAN_FAMILY: a digest that ignores timeouts, and is part of every new recovery ID.
+is_recovery_of_this_bundle() {
+  local recovery_id="$1"
+  [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ ]] \
+    || [[ "${recovery_id}" =~ ^"${CLUSTER}-${RECOVERY_HOST}"-[0-9a-f]+-[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
+}
+
+# Succeeds if the recovery with the given ID was begun with another bundle, whichever its recovery host is.
+is_recovery_of_other_bundle() {
+  local recovery_id="$1"
+  [[ -n "${recovery_id}" && "${recovery_id}" != *-"${RUN_DIGEST}"-* && "${recovery_id}" != *."${PLAN_FAMILY}"* ]]
+}
+
+# Prints how the operator can recognize the bundle that began a recovery. The argument is the recovery's name or ID.
+describe_bundle_of_recovery() {
+  local without_number="${1%-*}"
+  echo "the bundle whose recover.sh contains ${without_number##*-}"
+}
+
+# Lets a bundle that was recompiled with other timeouts continue the current recovery. Sets PLAN, this bundle's ID, to
+# the ID of the bundle that began the recovery, because the recovery's directory is named after that ID.
+use_bundle_id_of_current_recovery() {
+  local directory
+  directory=$(get_current_recovery_dir plan-recovery)
+  if [[ "${directory}" =~ -[0-9]+$ ]] && is_recovery_of_this_bundle "$(<"${directory}/id")"; then
+    directory="${directory##*/}"
+    PLAN="${directory%-*}"
+  fi
+}
+
+# Sets RUN_DIR to this bundle's highest-numbered recovery directory, plan-recovery/PLAN-N. If none exists, N is 1.
+select_latest_recovery_dir() {
+  local directory latest=1
+  use_bundle_id_of_current_recovery
+  for directory in "plan-recovery/${PLAN}"-*; do
+    if [[ "${directory#"plan-recovery/${PLAN}-"}" =~ ^[1-9][0-9]*$ ]] && ((BASH_REMATCH[0] > latest)); then
+      latest="${BASH_REMATCH[0]}"
+    fi
+  done
+  RUN_DIR="plan-recovery/${PLAN}-${latest}"
+}
+
+# Sets RUN_DIR to the directory of this host's most recent recovery. If another bundle began that recovery, or if there
+# is none, uses the highest-numbered recovery directory of this bundle instead.
+select_current_recovery_dir() {
+  use_bundle_id_of_current_recovery
+  RUN_DIR=$(get_current_recovery_dir plan-recovery)
+  if [[ "${RUN_DIR}" != "plan-recovery/${PLAN}"-* ]]; then select_latest_recovery_dir; fi
+}
+
+# Succeeds if phase 4 was interrupted before it allowed this host's Control Plane to start. No other server can have
+# joined by then, so running phase 4 again is enough. No new recovery is needed.
+is_phase_4_interrupted() {
+  if ! is_recovery_in_state started || ! has_recovery_file id || has_finished_phase_4; then return 1; fi
+  [[ ! -d "${RUN_DIR%/*}/joined/$(<"${RUN_DIR}/id")" ]]
+}
+
+has_finished_phase_4() { has_recorded_step start; }
+
+# Extracts the recovery host from a recovery's name or ID, which has the form CLUSTER-HOST-DIGEST-N[.SUFFIX].
+get_host_of_recovery() {
+  local without_cluster="${1#"${CLUSTER}-"}"
+  printf '%s\n' "${without_cluster%-*-*}"
+}
+
+# == steps.sh
+# The record of finished steps: the file `steps` in a recovery's directory. It lets an interrupted script continue.
+# Each line is `STEP TIME [RESULT]`, or `STEP forgotten` if the step has to run again. A later line replaces an earlier
+# one. A script that finishes is recorded under the name of its job, such as `restore`.
+
+# Succeeds if the record has the given step.
+has_recorded_step() {
+  local name="$1"
+  local -A RECORDED
+  load_step_record || abort
+  [[ -n "${RECORDED["${name}"]:-}" ]]
+}
+
+# Reads the record in RUN_DIR into RECORDED, which maps each step to `TIME [RESULT]`. The caller declares that array.
+load_step_record() {
+  local name='' entry
+  RECORDED=()
+  load_steps_of_earlier_release || return
+  if [[ ! -e "${RUN_DIR}/steps" ]]; then return 0; fi
+  # bash takes a read error for the end of the file, so cat has to tell the two apart.
+  if ! read -r _ 2>/dev/null <"${RUN_DIR}/steps"; then cat -- "${RUN_DIR}/steps" >/dev/null || return; fi
+  while read -r name entry || [[ -n "${name}" ]]; do
+    case "${entry}" in
+      '') ;; # a power cut has torn this line
+      [0-9]*) RECORDED["${name}"]="${entry}" ;;
+      *) RECORDED["${name}"]='' ;;
+    esac
+  done <"${RUN_DIR}/steps"
+}
+
+# Earlier releases left one file for each step, such as 05-remove-host-2-on-host-1.sh.done. Adds those steps to RECORDED.
+load_steps_of_earlier_release() {
+  local file name
+  local -A new_name_of=([clear]='client-clear' [restart]='client-restart' ['start-clients']='clients'
+    [returned]='reattach' [closed]='verify')
+  for file in "${RUN_DIR}"/{*.sh.done,started,cleared,joining,returned,closed,superseded,quorum-intact} \
+    "${RUN_DIR}"/{new-machine,new-node,deploying,from-backup}; do
+    if [[ ! -e "${file}" ]]; then continue; fi
+    name="${file##*/}"
+    if [[ "${name}" =~ ^([0-9]+-)?(.+)-on-"${HOST:-}"\.sh\.done$ ]]; then name="${BASH_REMATCH[2]}"; fi
+    RECORDED["${new_name_of["${name}"]:-${name}}"]=$(get_modification_time "${file}") || return
+  done
+}
+
+# ==== 6. Quorum =======================================================================================================
+
+# == fencing.sh
+# Has the operator confirm that the lost servers are off. To a probe, a network partition looks the same as a power cut.
+
+# Asks the operator to confirm that each given server is off, by typing the server's name. Exits if the operator
+# declines. Servers that share a zone are confirmed together, by typing the zone's name.
+confirm_fencing() {
+  local servers="$1" retry="$2"
+  local groups group name host machines verb pronoun question
+  local -a questions
+  warn 'if the unreachable servers are running behind a network partition, a recovery causes split brain'
+  groups=$(group_hosts_by_zone "${servers}")
+  mapfile -t questions <<<"${groups}"
+  for group in "${questions[@]}"; do
+    name="${group%% *}" machines='' verb='Is' pronoun='it'
+    for host in ${group#* }; do
+      if [[ -n "${machines}" ]]; then machines+=' and ' verb='Are' pronoun='them'; fi
+      machines+="${host}${FORMER_ADDRESS_OF["${host}"]:+" at its former address, ${FORMER_ADDRESS_OF["${host}"]},"}"
+    done
+    question="${verb} ${machines} powered off or isolated, with nobody else recovering ${pronoun}? To confirm, type ${name}:"
+    if ! ask_to_confirm "${name}" "${question}"$'\n'; then
+      die 78 "${name} is not confirmed as fenced" "power ${pronoun} off or isolate ${pronoun}, then ${retry}"
+    fi
+  done
+}
+
+# == old-cluster.sh
+# The old cluster can run without this host: behind a network partition, or when its servers boot again. Patroni may
+# then promote a replica there, and this host's etcd data would not show that promotion.
+
+# Detects split brain, by probing the servers outside the restored cluster. The arguments are the restored cluster's
+# voting members and a connection timeout. Prints `HOST serving` for a server that has a leader, and so runs the old
+# cluster. Prints `HOST unknown` for a server that may have a leader.
+probe_old_cluster() {
+  local voters="$1" seconds="$2"
+  local host state answers found outsiders=''
+  for host in "${SERVERS[@]}"; do
+    if ! is_listed "${host}" "${voters}"; then outsiders+=" ${host}"; fi
+  done
+  answers=$(query_each_in_parallel "${outsiders}" describe_server "${seconds}" | sed '/ unreachable$/d')
+  if [[ -z "${answers}" ]]; then return 0; fi
+  found=$(jq_find_old_cluster -Rnr --arg voters "${voters}" <<<"${answers}")
+  if [[ -z "${found}" ]]; then return 0; fi
+  voters=$(list_voting_members | cut -d ' ' -f 1) # a host may have joined just now
+  while read -r host state; do
+    if ! is_listed "${host}" "${voters}"; then echo "${host} ${state}"; fi
+  done <<<"${found}"
+}
+
+# Reads the output of probe_old_cluster, and prints the servers that are in the given state, separated by spaces.
+select_servers_in_state() {
+  local state="$1"
+  sed -n "s/ ${state}\$//p" | paste -sd ' '
+}
+
+# == starting.sh
+# After a reboot, a server of a restored cluster takes a while to serve again. These functions wait for it, so that a
+# slow start is not mistaken for another loss of quorum.
+
+# Waits while this server's Control Plane is starting after a recovery. Succeeds if its API comes up.
+wait_for_local_control_plane() {
+  local directory state damage
+  if ! is_one_of "${HOST}" "${SERVERS[@]}" || [[ -n "${OPTIONS[--from]:-}" ]]; then return 1; fi
+  directory=$(get_current_recovery_dir "${DATA_DIR_OF["${HOST}"]}/plan-recovery") || abort
+  state=$(get_recovery_state "${directory:-/nonexistent}") || abort
+  is_one_of "${state}" started finished cleared rejoined && load_credentials "${DATA_DIR_OF["${HOST}"]}" || return
+  damage=$(describe_damaged_credentials "${DATA_DIR_OF["${HOST}"]}") || abort
+  [[ -z "${damage}" ]] || return
+  if ! poll_until "${DEADLINE_API}" "the Control Plane of ${HOST} to start" 'serving|down' probe_local_control_plane_start; then
+    require_machine_up "${SERVICE_OF["${HOST}"]}" || abort
+    return 1
+  fi
+  [[ "${LAST_STATE}" == 'serving' ]]
+}
+
+# Prints the state of this server's Control Plane: `serving`, `starting` or `down`. `down` means that waiting is
+# useless, for example because too few voting members are running.
+probe_local_control_plane_start() {
+  local has_leader api_state='silent' voters
+  has_leader=$(probe_etcd_has_leader "${CLIENT_URL_OF["${HOST}"]}") || return
+  if [[ "${has_leader}" != 'no' ]]; then api_state=$(probe_api "${API_URL_OF["${HOST}"]}" 2) || return; fi
+  if [[ "${api_state}" == 'serving' ]]; then
+    echo serving
+  elif [[ "${api_state}" == 'uninitialized' ]]; then
+    echo down
+  elif [[ "${has_leader}" == 'yes' ]]; then
+    echo starting
+  elif voters=$(get_known_voters "${PEER_URL_OF["${HOST}"]}"); then
+    probe_quorum_of_running_voters "${voters}"
+  else
+    probe_service_starting_or_down "${SERVICE_OF["${HOST}"]}"
+  fi
+}
+
+# Prints `starting` if a majority of these voting members is running, and so can elect a leader. Otherwise `down`.
+probe_quorum_of_running_voters() {
+  local voters="$1"
+  local voter running
+  local -a peer_urls=()
+  for voter in ${voters//,/ }; do peer_urls+=("${PEER_URL_OF["${voter}"]:-}"); done
+  running=$(get_listening_endpoints 0.3 "${peer_urls[@]}" | wc -l) || return
+  if ((2 * running > ${#peer_urls[@]})); then echo starting; else echo down; fi
+}
+
+# ==== 7. Archives =====================================================================================================
+# Opens and verifies backups, which may be encrypted, compressed or on a share that hangs. A backup is used only once
+# it is known to be complete and to belong to this cluster.
+
+# == encoding.sh
+# An archive may be encrypted, compressed, or both in either order. The format is detected from the content rather than
+# the file name, because files get renamed in transit.
+
+read_age_private_key() {
+  local identity="$1"
+  if [[ "${identity}" == '-' && -t 0 ]]; then
+    ask_for_secret 'Paste the age private key' AGE-
+  elif [[ "${identity}" == '-' ]] || [[ -r "${identity}" && ! -d "${identity}" ]]; then
+    cat -- "${identity}"
+  else
+    die 64 "key file ${identity} not found" \
+      'correct the path after --identity. sudo does not pass on <(COMMAND), so pipe the key into --identity - instead'
+  fi
+}
+
+# == share.sh
+# Detects a network share that hangs. Backups may be on such a share, and the outage may have taken it down too.
+
+# Fails if the file system of a path does not answer within 3 s. Check this before using a path on a share, where an
+# access could block forever. The path need not exist. The test reads the file system's statistics, because those are
+# never cached.
+is_file_system_responding() {
+  local path="$1"
+  local status=0 timed_out=124
+  with_timeout 3 stat -f -- "${path}" || status="$?"
+  ((status != timed_out))
+} >/dev/null 2>&1
+
+# ==== 8. Swarm ========================================================================================================
+# Gives the Swarm a leader again or creates a new one, and brings the other hosts back into it. A rollback restores
+# etcd's data, but does not undo these changes to the Swarm.
+
+# == force-new-cluster.sh
+
+# Succeeds if this machine is a Swarm manager that cannot reach enough other managers to form a majority.
+has_too_few_managers() {
+  local DOCKER_INFO counts
+  DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>/dev/null) || return 1 # require_swarm_leader reports that
+  is_true .Swarm.ControlAvailable <<<"${DOCKER_INFO}" || return 1
+  counts=$(count_other_managers) || abort
+  ! is_manager_majority "${counts% *}" "${counts#* }"
+}
+
+# Succeeds if too few managers are reachable and the Swarm also has no leader. Both are checked, because a manager that
+# is just starting looks unreachable. Forcing a new Swarm cluster by mistake would restart containers for nothing.
+needs_force_new_cluster() {
+  local leader
+  has_too_few_managers || return 1
+  leader=$(probe_swarm_leader) || abort
+  [[ "${leader}" != 'elected' ]]
+}
+
+# Prints how many of the other managers are reachable, and how many there are. This tests their ports, because for half
+# a minute after losing quorum, Docker still answers as if it had a leader.
+count_other_managers() {
+  local listing reachable
+  local -a other_managers
+  # shellcheck disable=SC2016  # a jq variable
+  listing=$(get_docker_info '.Swarm | .NodeID as $own
+    | [.RemoteManagers[]? | select(.NodeID != $own).Addr] | join(" ")') || return
+  read -ra other_managers <<<"${listing}"
+  reachable=$(get_listening_endpoints 1.3 "${other_managers[@]}" | wc -l) || return # allows for one lost packet
+  echo "${reachable} ${#other_managers[@]}"
+}
+
+# Succeeds if this manager and the other reachable managers together are a majority of the Swarm's managers.
+is_manager_majority() {
+  local reachable="$1" others="$2"
+  ((2 * (reachable + 1) > others + 1))
+}
+
+# ==== 10. Databases ===================================================================================================
+
+# == api.sh
+# Reads and updates databases through the Control Plane's API and the records it keeps in etcd.
+
+die_database_unreadable() {
+  local database="$1"
+  die 75 "could not read what etcd stores about database ${database}" 'run this script again'
+}
+
+# == drift.sh
+# Reports databases and instances that were created or deleted after the restored etcd data was written. The restored
+# data can be that old if it came from a backup, or from a server that a network partition had cut off. These functions
+# delete nothing.
+
+# Prints SCOPE NAME PORT for each instance that has a patroni.yaml on this host. PORT is that of Patroni's API.
+list_local_instances() {
+  local file
+  list_patroni_configs | while IFS= read -r file; do
+    if [[ -f "${file}" ]]; then
+      awk '{ gsub(/"/, "") } /^[a-z]/ { section = $1; value[$1] = $2 }
+        section == "restapi:" && $1 == "listen:" { port = $2; gsub(/^.*:|[^0-9]/, "", port) }
+        END { print value["scope:"], value["name:"], port }' "${file}" || return
+    fi
+  done
+}
+
+# == records.sh
+
+# Prints the output of an etcdctl query, or exits.
+read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
+
+die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD:-}}" 'run this script again in a minute'; }
+
+# Prints the databases' state in etcd as one JSON object (see jq_decode_records), or exits. It has the recovery's keys,
+# Patroni's keys and the Control Plane's instances, all at one revision. Arguments are further key prefixes to read.
+# The first attempt assumes that the Control Plane's keys begin with KEY_ROOT, which is usually empty. Their real prefix
+# is looked up only if that attempt fails, because the lookup costs another etcd login.
+# shellcheck disable=SC2120  # most callers need no further prefix
+read_etcd_database_state() {
+  local records root
+  if ! records=$(read_etcd_state_under_key_root "${KEY_ROOT:-}" "$@" 2>/dev/null); then
+    root=$(retry_once get_etcd_key_prefix) || die_etcd_unreadable
+    records=$(read_etcd_state_under_key_root "${root}" "$@") || die_etcd_unreadable
+  fi
+  printf '%s\n' "${records}"
+}
+
+# Prints the etcd keys below a prefix as {KEY: VALUE}. Values that are JSON are parsed.
+get_keys_below() {
+  local prefix="$1"
+  read_etcd get -w json --prefix "${prefix}" | jq -c --arg prefix "${prefix}" '.kvs // []
+    | map({key: (.key | @base64d | ltrimstr($prefix)), value: (.value // "" | @base64d | (fromjson? // .))})
+    | from_entries'
+}
+
+# == swarm/database-instances.sh
+# Finds and queries the Postgres instances of a Swarm cluster.
+
+list_patroni_configs() { printf '%s\n' instances/*/configs/patroni.yaml; }
+
+# == decode-records.jq
+
+# Turns the raw etcd keys that read_etcd_database_state has fetched into one JSON object. The object has Patroni's keys,
+# the instances, and a field for each folder of keys below plan-recovery/.
+# The first input is etcd's response. Each further input maps a gzipped value in that response to its contents.
+# Prints nothing if $root is not the Control Plane's key prefix.
+jq_decode_records() {
+  jq '
+    [input.responses[].Response[].kvs[]?] as $entries | ([inputs] | add) as $contents
+    | $entries | map({key: (.key | @base64d), value: (.value // "" | $contents[.] // (@base64d | (fromjson? // .)))})
+    | def below($prefix): map(select(.key | startswith($prefix)) | .key |= ltrimstr($prefix)) | from_entries;
+      select(below("\($root)/hosts/") != {})
+    | {recovery: (from_entries["plan-recovery"] // ""), incident: (from_entries["plan-recovery/incident"] // ""),
+      patroni: below("/patroni/"), resources: below("\($root)/resource_state/"),
+      instances: [below("\($root)/instances/")[] | {id: .instance_id, host: .host_id, database: .database_id,
+        scope: "\(.database_id):\(.node_name)", created_at}]}
+      + ([("accepted baselines cleared holds losses promotions quarantine removed repairs restore retired schemas",
+          "set-up timelines verdicts warnings" | . / " ")[]
+        as $folder | {($folder): below("plan-recovery/\($folder)/")}] | add)
+    # Keep a quarantine only if the `created_at` saved with it matches the instance'\''s. An instance that was
+    # removed and added again has the same id, but must not inherit the old quarantine.
+    | .quarantine as $records | .quarantine = [.instances[] | ($records[.id] | values) as $record
+      | select($record.created_at == .created_at) | . + $record]' "$@"
+}
+
+# ==== 12. Promotion ===================================================================================================
+
+# == promotion-hold.sh
+# Blocks promotions that would be based on stale etcd data.
+#
+# Problem: the restored etcd may predate a failover. Patroni would then promote the old primary and rewind the newer
+# one, which discards commits.
+# Rule: a node with replicas is "held" unless its restored leader key is known to be right. A hold sets Patroni's leader
+# key to a member that does not exist.
+# Reason: while another member seems to be the leader, every instance runs as a replica and serves reads, and none is
+# promoted or rewound. The key has no lease, so a hold outlasts reboots.
+
+list_promotion_hold_files() {
+  local file
+  for file in plan-recovery/holds/*:*; do
+    if [[ -e "${file}" ]]; then echo "${file##*/}"; fi
+  done
+}
+
+# == promotion.sh
+# Ends a promotion hold by making the most advanced instance the primary.
+#
+# Problem: the restored etcd cannot tell which instance of a held node has the newest commits.
+# Rule: the scripts query the instances, and promote one that has every other instance's latest commits. If an instance
+# cannot be compared, the node stays held. The operator can choose to go on without that instance. The scripts also go on
+# if its host is fenced and a surviving instance had caught up.
+# Reason: Patroni rewinds every other instance to follow the new primary, which discards any commits that only those
+# instances have. So an instance that is left out is quarantined before the promotion.
+
+# Prints the work that is left for the promote script: held nodes, unfinished promotions, and this host's quarantined
+# instances.
+list_pending_promotions() {
+  local records="$1"
+  { list_promotion_hold_files && jq_list_promotion_work -r --arg host "${HOST}" <<<"${records}"; } | sort -u | sort -V
+}
+
+# == list-promotion-work.jq
+
+# Lists what the promote script can work on now. Reads the result of read_etcd_database_state. Prints:
+#   - each held node
+#   - each quarantined instance on $host
+#   - each node whose new primary still has to be prepared for writes
+#   - each node whose new primary still has to be compared with a subscriber. The subscriber must have a
+#     primary of its own by now, or must have been removed
+jq_list_promotion_work() {
+  jq '
+    . as {$instances, patroni: $keys}
+    | def has_primary: $keys["\(.)/leader"] | . and . != "plan-recovery-hold";
+    (.holds | keys[]), (.quarantine[] | select(.host == $host).id),
+    (.promotions | to_entries[] | select(.key | has_primary) | (.key / ":")[0] as $database
+      | select((.value.is_promoted | not)
+        or any(.value.peers | keys[] | "\($database):\(.)"; has_primary or (IN($instances[].scope) | not))).key)' "$@"
+}
+
+# ==== 13. Hosts =======================================================================================================
+# Lets a new or emptied machine join the cluster as a host, after any data of its dropped instances has been moved
+# aside. This also works in a cluster that has kept its quorum.
+
+# == cleared-hosts.sh
+# Keeps a new instance from starting on the data of a dropped one.
+#
+# Problem: the Control Plane reuses any data that it finds in an instance's directory, and the recovery host cannot see
+# whether another host still has such data.
+# Rule: a host whose instances were dropped gets no new ones until it has set their data aside, and has recorded that in
+# the etcd key plan-recovery/cleared/HOST. Removing the host's instances again deletes that key.
+# Reason: a node that started on old data would lack every change made since it was dropped.
+
+# Prints what is left to do about the data of this host's dropped instances, or nothing once that data is set aside:
+#   - on the recovery host, the directories that still have to be set aside
+#   - on any other host, the databases that are waiting for this host's confirmation in etcd
+# The recovery host needs no confirmation, because the script that re-adds instances runs there and sees the disk.
+list_pending_instance_cleanup() {
+  local records="$1"
+  if [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then
+    list_dropped_instance_directories "${records}"
+  else
+    jq_list_waiting_databases -r --arg host "${HOST}" <<<"${records}"
+  fi
+}
+
+# Prints the directories of this host's dropped instances. An instance counts as dropped only if it is gone from its
+# database's spec. etcd's list of removed hosts is not enough, because it is written before the removal, which may fail.
+list_dropped_instance_directories() {
+  local records="$1"
+  local databases database directories spec
+  databases=$(jq_list_waiting_databases -r --arg host "${HOST}" <<<"${records}") || return
+  for database in ${databases}; do
+    directories=$(list_instance_directories)
+    spec=$(get_control_plane_etcd_value "/database_specs/${database}") || die_database_unreadable "${database}"
+    jq_list_dropped_directories -r --arg host "${HOST}" --arg id "${database}" --arg directories "${directories}" \
+      <<<"${spec:-null}" || return
+  done
+}
+
+# == join.sh
+
+# Succeeds if the restored cluster lists a host as healthy, and that host serves the API.
+has_joined() {
+  local host="$1" api_url="$2"
+  local api_state
+  [[ $'\n'"${HOST_STATES}" == *$'\n'"${host} healthy "* ]] || return
+  api_state=$(probe_api "${api_url}") || abort
+  [[ "${api_state}" == 'serving' ]]
+}
+
+# == set-up.sh
+# Remembers which servers are set up for the next incident, with backups, monitoring and, on systemd, the start guard.
+#
+# Problem: that set-up consists of files on the server. A replacement machine lacks them, and no other host can tell.
+# Rule: the etcd key plan-recovery/set-up/HOST has each server's state:
+#   installed   the install-timer script has run on HOST
+#   removed     that script has run with --remove
+#   pending     HOST was set up, but has left the cluster. The script has not succeeded on the new machine yet
+# Reason: a cluster that was never set up has no such key, so a recovery installs nothing that its owner has not chosen.
+
+has_backup_timer() { [[ -e "/etc/systemd/system/plan-${CLUSTER}-${HOST}-snapshot.timer" ]]; }
+
+# Succeeds if this server should have backup and monitoring timers, but still lacks them. The argument `state` is the
+# value of the etcd key plan-recovery/set-up/HOST. A recovery host on a new machine lacks the timers although its state
+# is `installed`. That host was restored from a backup, so no removal has set its state to `pending`.
+is_missing_timers() {
+  local state="$1"
+  [[ "${state}" == 'pending' ]] || { [[ "${state}" == 'installed' ]] && ! has_backup_timer; }
+}
+
+# == swarm/old-instances.sh
+
+list_instance_directories() {
+  local directory
+  for directory in "${DATA_DIR_OF["${HOST}"]}"/instances/*; do
+    if [[ -d "${directory}" ]]; then echo "${directory}"; fi
+  done
+}
+
+# == list-dropped-directories.jq
+
+# Prints each directory in $directories that belongs to a dropped instance of database $id. Reads the database's
+# stored spec. An instance is dropped if the spec no longer places its node on $host. Each directory is named
+# DATABASE-NODE-HASH.
+jq_list_dropped_directories() {
+  jq '
+    [.nodes[]? | select(IN(.host_ids[]; $host)).name] as $kept
+    | $directories / "\n" | .[]
+    | select(capture("/(?<database>[^/]+)-(?<node>n[0-9]+)-[^-/]+$")
+      | .database == $id and (IN(.node; $kept[]) | not))' "$@"
+}
+
+# == list-waiting-databases.jq
+
+# Prints each database that has dropped an instance on $host. Prints nothing once $host has recorded in etcd
+# that the old data of those instances is set aside. Reads the output of read_etcd_database_state.
+jq_list_waiting_databases() {
+  jq '
+    select(.cleared[$host] == null and .removed != {})
+    | (.removed | map_values(.hosts[$host])) + (.restore | map_values(.request.spec))
+    | to_entries[] | select(.value | IN(.nodes[]?.host_ids[]; $host) and (.is_rebuilt | not)).key' "$@"
+}
+
+# ==== 20. Questions for the operator ==================================================================================
+# On a terminal, recover.sh asks the operator for the facts that it cannot observe. Each answer sets a command-line
+# option, so the scripts behave exactly as if that option had been typed. Each run asks again.
+#
+# Sets: ANSWERS, OPTIONS
+
+# == answers.sh
+# An answer to a prompt sets the equivalent command-line option, for this run only. ANSWERS lists the options that were
+# set in this way.
+
+# Sets the option that corresponds to the operator's answer, and notes it in ANSWERS.
+record_answer() {
+  local flag="$1" value="$2"
+  set_option "${flag}" "${value}"
+  ANSWERS["${flag}"]+="${ANSWERS["${flag}"]:+,}${value}"
+}
+
+# Prints a command that would repeat this run without the prompts. It has the operator's arguments, and an option for
+# each answer.
+show_equivalent_command() {
+  local words=("$@")
+  local flag command
+  for flag in --fenced --no-partition --hold-promotions --from --identity --replace --retire --return --reattach; do
+    if is_one_of "${flag}" "${!ANSWERS[@]}"; then words+=("${flag}" ${ANSWERS["${flag}"]:+"${ANSWERS["${flag}"]}"}); fi
+  done
+  if ((${#words[@]} == $#)); then return 0; fi
+  command=$(quote_words "${words[@]}")
+  info "Equivalent command: bash recover.sh ${command}"
+}
+
+# Prints the arguments, quoted for the shell where necessary. Unlike printf %q, this does not escape commas, so lists of
+# hosts stay readable.
+quote_words() {
+  local word
+  for word in "$@"; do
+    if [[ "${word}" =~ ^[A-Za-z0-9_./,:=-]+$ ]]; then printf '%s\n' "${word}"; else printf '%s\n' "${word@Q}"; fi
+  done | paste -sd ' '
+}
+
+# == questions.sh
+
+# Succeeds if the script can prompt: standard input is a terminal, and neither --yes nor --json is given.
+is_interactive() { [[ -t 0 && -z "${OPTIONS[--yes]:-}${OPTIONS[--json]:-}" ]]; }
+
+# Succeeds if the operator only wants a status report (--status or --json), so that nothing may be changed.
+is_status_only() { [[ -n "${OPTIONS[--status]:-}${OPTIONS[--json]:-}" ]]; }
+
+# Prompts the operator, and prints the answer, or the default if the answer is empty. Exits after an hour without an
+# answer, because the earlier answers may no longer be true by then.
+ask() {
+  local question="$1" default="${2:-}"
+  local typed
+  read -rt 3600 -p "${question}${default:+ [${default}]}: " typed \
+    || die 64 'a question was not answered' 'run recover.sh again, or give the answers as options: see --help'
+  printf '%s\n' "${typed:-${default}}"
+}
+
+# Asks until the answer is one of the choices.
+ask_to_choose() {
+  local question="$1" default="$2" choices=("${@:3}")
+  local typed listed
+  printf -v listed ', %s' "${choices[@]}"
+  while true; do
+    typed=$(ask "${question}" "${default}")
+    if is_one_of "${typed}" "${choices[@]}"; then break; fi
+    info "Type one of: ${listed#, }"
+  done
+  printf '%s\n' "${typed}"
+}
+
+# Asks until the answer is an existing file, and prints its absolute path. If the default is `-` (standard input), that
+# answer is accepted too.
+ask_for_file() (
+  local question="$1" default="$2" directory="$3"
+  local path
+  cd -- "${directory}" || return
+  while true; do
+    path=$(ask "${question}" "${default}")
+    if [[ "${path}" == *AGE-SECRET-KEY-* ]]; then
+      info 'That is a key, not a path, and it is now on your screen. To paste a key without showing it, press Enter first.'
+      continue
+    fi
+    path="${path/#\~\///root/}"
+    if [[ "${path}" == '-' && "${default}" == '-' ]]; then break; fi
+    if [[ "${path}" != /* ]]; then path="${PWD}/${path}"; fi
+    if is_file_system_responding "${path}" && [[ -f "${path}" ]]; then break; fi
+    info 'There is no such file on this machine. Copy it here, or press Ctrl-C to stop.'
+  done
+  printf '%s\n' "${path}"
+)
+
+# Prints the other hosts that accept no connection.
+list_unreachable_hosts() {
+  local host listening
+  listening=$(get_listening_endpoints 2 "${API_URL_OF[@]}" "${PEER_URL_OF[@]}")
+  for host in "${HOSTS[@]}"; do
+    if [[ "${host}" == "${HOST}" ]] || is_listed "${API_URL_OF["${host}"]}" "${listening}"; then continue; fi
+    if ! is_listed "${PEER_URL_OF["${host}"]}" "${listening}"; then echo "${host}"; fi
+  done
+}
+
+# Asks whether each unreachable host will return, be replaced, or be retired (removed without a replacement). Skips
+# hosts that the inventory declares destroyed. While the cluster has quorum, still asks about every voting member,
+# because the inventory's declaration applies only to a loss of quorum.
+ask_about_lost_hosts() {
+  local silent="$1" reattachable="$2" voters="${3:-}"
+  local host decision earlier groups group hosts answers answer
+  local -a open=() questions
+  for host in ${silent}; do
+    if is_listed "${host}" "${voters}" || ! is_listed "${host}" "${DESTROYED_HOSTS}"; then open+=("${host}"); fi
+  done
+  if ((${#open[@]} == 0)); then return 0; fi
+  info "Not answering: ${open[*]}. Say what will happen to each host. Nothing changes before you have seen the effects."
+  info '  return     the machine or its Control Plane is down, but its disk is intact. If unsure, choose this: you can change it later'
+  info '  replace    its disk is lost for good, it stays off, and a new machine takes its name'
+  info '  retire     it stays off for good, and no machine replaces it'
+  if [[ -n "${reattachable}" ]]; then info '  reattach   it is a server, and only its etcd data is damaged'; fi
+  earlier=$(format_lost_host_decisions)
+  if [[ -n "${earlier}" ]]; then info "Press Enter to keep a decision that you confirmed earlier in this recovery: ${earlier// /, }"; fi
+  groups=$(group_hosts_by_zone "${open[*]}")
+  mapfile -t questions <<<"${groups}"
+  if ((${#questions[@]} < ${#open[@]})); then
+    info 'One answer covers a whole zone. Add HOST=ANSWER for each exception, as in: return HOST=replace'
+  fi
+  for group in "${questions[@]}"; do
+    hosts="${group#* }"
+    if [[ "${hosts}" == *' '* ]]; then
+      answers=$(ask_about_lost_zone "${group%% *}" "${hosts}" "${reattachable}")
+    else
+      answers=$(ask_about_lost_host "${hosts}" "${reattachable}")
+    fi
+    for answer in ${answers}; do
+      host="${answer%=*}" decision="${answer#*=}"
+      if [[ "${decision}" != 'return' || -n "${LOST_HOST_ACTION_OF["${host}"]:-}" ]]; then record_answer "--${decision}" "${host}"; fi
+    done
+  done
+}
+
+# Asks what will happen to one lost host, until the answer is valid. Prints HOST=DECISION.
+ask_about_lost_host() {
+  local host="$1" reattachable="$2"
+  local decision
+  local -a decisions=(return replace retire)
+  if is_listed "${host}" "${reattachable}"; then decisions+=(reattach); fi
+  decision=$(ask_to_choose "${host} (${ADDRESSES_OF["${host}"]%% *})" "${LOST_HOST_ACTION_OF["${host}"]:-return}" "${decisions[@]}")
+  echo "${host}=${decision}"
+}
+
+# Asks whether a network partition can be ruled out. Only a typed no rules it out. Every run asks again, because the
+# other servers may have run since the last answer.
+ask_about_partition() {
+  local typed flag='--hold-promotions'
+  info "Could the other servers have kept running after ${HOST} lost contact with them?"
+  info '  no         they stopped when contact was lost (e.g. a power failure) and stayed off. Surviving primaries remain primary'
+  info '  yes        a replica may have taken over there. Nodes with replicas stay read-only until all instances are compared'
+  info '  not sure   the same as yes. The outage can last longer, because nodes wait for their instances on every host that you do not replace or retire'
+  typed=$(ask_to_choose 'Could they have kept running?' 'not sure' no yes 'not sure')
+  if [[ "${typed}" == 'no' ]]; then flag='--no-partition'; fi
+  OPTIONS["${flag}"]='yes' ANSWERS["${flag}"]=''
+}
+
+# == zones.sh
+# Asks one question about all lost hosts of a zone. The answer is a decision for the whole zone, optionally followed by
+# exceptions, as in `return host-2=replace`.
+
+# Asks what will happen to the lost hosts of a zone, until the answer is valid. Prints HOST=DECISION for each host.
+ask_about_lost_zone() {
+  local zone="$1" hosts="$2" reattachable="$3"
+  local default typed decisions
+  default=$(format_zone_decisions "${hosts}")
+  while true; do
+    typed=$(ask "Zone ${zone} (${hosts// /, })" "${default}")
+    decisions=$(parse_zone_answer "${typed}" "${hosts}" "${reattachable}")
+    if [[ -n "${decisions}" ]]; then break; fi
+    info "Type one of: return, replace, retire. For an exception, add a host of this zone, as in: return ${hosts##* }=replace"
+  done
+  echo "${decisions}"
+}
+
+# Formats the operator's earlier decisions about a zone's lost hosts as a default answer, like `return host-2=replace`.
+format_zone_decisions() {
+  local hosts="$1"
+  local host decision usual="${LOST_HOST_ACTION_OF["${hosts%% *}"]:-return}" exceptions=''
+  for host in ${hosts}; do
+    if [[ -z "${LOST_HOST_ACTION_OF["${host}"]:-}" ]]; then usual='return'; fi
+  done
+  for host in ${hosts}; do
+    decision="${LOST_HOST_ACTION_OF["${host}"]:-return}"
+    if [[ "${decision}" != "${usual}" ]]; then exceptions+=" ${host}=${decision}"; fi
+  done
+  echo "${usual}${exceptions}"
+}
+
+# Parses an answer such as `return host-2=replace`: a decision for the whole zone, and exceptions for single hosts.
+# Prints HOST=DECISION for each host, or nothing if the answer is invalid. If the answer has only exceptions, the other
+# hosts keep their earlier decisions. `reattach` can be chosen only for single hosts, not for the whole zone.
+parse_zone_answer() {
+  local typed="$1" hosts="$2" reattachable="$3"
+  local word host decision usual=''
+  local -a words
+  local -A exception_of=()
+  read -ra words <<<"${typed//,/ }"
+  for word in "${words[@]}"; do
+    host="${word%%=*}" decision="${word#*=}"
+    if [[ -z "${usual}" ]] && is_one_of "${word}" return replace retire; then
+      usual="${word}"
+    elif [[ "${word}" != ?*=* ]] || ! is_listed "${host}" "${hosts}" || [[ -n "${exception_of["${host}"]:-}" ]]; then
+      return 0
+    elif is_one_of "${decision}" return replace retire \
+      || { [[ "${decision}" == 'reattach' ]] && is_listed "${host}" "${reattachable}"; }; then
+      exception_of["${host}"]="${decision}"
+    else
+      return 0
+    fi
+  done
+  for host in ${hosts}; do
+    echo "${host}=${exception_of["${host}"]:-${usual:-${LOST_HOST_ACTION_OF["${host}"]:-return}}}"
+  done
+}
+
+# == format-effects.jq
+
+# Formats the effects of a script as a table for the confirmation prompt. Each input line has a subject
+# (such as a host or a database node), the kind of effect, and its description. A table of more than 14 rows
+# is shortened by merging rows with the same description. $all turns that off.
+jq_format_effects() {
+  jq '
+    def in_order_by(key): to_entries | group_by(.value | key) | sort_by(.[0].key) | map(map(.value));
+    # Joins a list of names for one table row, and shortens a list of more than eight. The line "Cannot be undone" names
+    # everything that is destroyed, however long that list is.
+    def abridge: if length == 1 then first
+      elif length > 8 then "each of \(.[:2] | join(", ")) and \(length - 2) more" else "each of \(join(", "))" end;
+
+    [inputs | capture("^(?<subject>[^ ]+) [^ ]+ (?<outcome>.*)")] | in_order_by(.) | map(first) | [in_order_by(.subject)[][]]
+    | if $all or length <= 14 then .
+      else in_order_by(.outcome) | map({subject: (map(.subject) | abridge), outcome: .[0].outcome}) end
+    | ([0, (.[].subject | length | select(. <= 24))] | max) as $width
+    | .[] | "  \(.subject)\(" " * ([$width - (.subject | length), 0] | max + 2))\(.outcome)"' "$@"
+}
+
+# ==== 21. The restore plan ============================================================================================
+
+# == plan.sh
+
+# Reads the facts that check.sh has collected, and prints the restore plan with a checksum, which reveals later edits.
+derive_restore_plan() {
+  local plan checksum
+  plan=$(jq_plan_restore -cS)
+  checksum=$(sha256sum <<<"${plan}")
+  jq --arg checksum "${checksum%% *}" '{format, $checksum} + del(.facts) + {facts}' <<<"${plan}"
+}
+
+# Prints the effects of the restore plan in the given file, as lines of SUBJECT KIND TEXT, for the confirmation prompt.
+list_restore_effects() { jq -r '.effects[] | "\(.subject) \(.kind) \(.text)"' "$1"; }
+
+describe_irreversible_restore_effects() { jq -r '[.irreversible[].text] | join("; ") + "."' "$1"; }
+
+# ==== 22. The table of nodes ==========================================================================================
+# Tells the operator which applications can write: whether each database node is writable, read-only or down, where its
+# primary and replicas run, and what it waits for. Reads Patroni's keys in etcd, or else asks the Patronis on this host.
+
+# == nodes.sh
+
+# Prints a JSON array with an object for each database node: see jq_list_nodes. The argument `records` is the result of
+# read_etcd_database_state. `silent_hosts` lists the hosts whose machines do not answer. Patroni's keys outlive such a
+# host by 30 s, and a restore renews them.
+list_nodes() {
+  local records="$1" silent_hosts="$2"
+  jq_list_nodes -c --arg silent "${silent_hosts}" --arg planned_retirements "${PLANNED_RETIREMENTS}" <<<"${records}"
+}
+
+# Like list_nodes, but without etcd, and so only for the nodes that have an instance on this host.
+list_local_nodes() (
+  local data_directory="$1"
+  local instances
+  if [[ -d "${data_directory}" ]]; then cd -- "${data_directory}"; fi
+  instances=$(list_local_instances)
+  if [[ -z "${instances}" ]]; then echo '[]' && return; fi
+  query_each_in_parallel "${instances// /,}" describe_local_instance | jq_list_local_nodes -Rnc --arg host "${HOST}"
+)
+
+# Prints "NODE ANSWER" for an instance on this host. ANSWER is what its Patroni says, `{}` if that Patroni is not
+# running, or nothing if it could not be asked. The argument is NODE,INSTANCE,PORT.
+describe_local_instance() {
+  local entry="$1"
+  local scope instance port answer status=0 refused=7
+  IFS=, read -r scope instance port <<<"${entry}"
+  answer=$(request_local_patroni "${instance}" "http://127.0.0.1:${port}/patroni" 2>/dev/null) || status=$?
+  if ((status == refused)); then answer='{}'; fi
+  echo "${scope} ${answer//$'\n'/ }"
+}
+
+# == swarm/patroni.sh
+
+# Sends a GET request to the Patroni of an instance on this host, from within its container. Fails with curl's status,
+# which is 7 if nothing listens there.
+request_local_patroni() {
+  local instance="$1" url="$2"
+  local container
+  container=$(with_timeout 5 'docker' ps --quiet --latest --filter status=running \
+    --filter "label=pgedge.instance.id=${instance}") || return 1
+  if [[ -z "${container}" ]]; then return 7; fi
+  with_timeout 5 'docker' exec "${container}" curl -s --noproxy '*' --max-time 3 "${url}"
+}
+
+# == list-local-nodes.jq
+
+# Reads the lines of describe_local_instance, and prints an array like that of jq_list_nodes. Each node also has
+# `seen_on`, because its instances on other hosts are not known. Its state is `unknown` if its Patroni has not answered.
+jq_list_local_nodes() {
+  jq '
+    # Orders the names of hosts, nodes, instances and databases as people expect, with n2 before n10. In bash, sort -V
+    # does the same.
+    def natural_key: [[strings | scan("[0-9]+|[^0-9]+") | if test("^[0-9]") then tonumber else . end], .];
+    def unique_names: unique_by(natural_key);
+
+    [inputs | capture("^(?<node>[^ ]*) (?<answer>.*)") | .node as $node | [.answer | fromjson? | objects][0]
+      | (if . == null then "unknown" elif .state != "running" then "down"
+        elif .role | IN("primary", "master") then "writable" else "read-only" end) as $state
+      | {$node, $state, primary: (if $state == "writable" then $host else null end),
+        replicas: [select($state == "read-only") | $host], awaited_hosts: [], is_dropped: false, seen_on: $host,
+        waits_for: {"read-only": "etcd", down: "etcd, or its Patroni to be started"}[$state]}]
+    | sort_by(.node | natural_key)' "$@"
+}
+
+# == list-nodes.jq
+
+# Reads the result of read_etcd_database_state, and prints an array with an object for each database node:
+#   node               DATABASE:NODE
+#   state              writable, read-only or down
+#   primary, replicas  the hosts on which those run
+#   waits_for          what the node needs before it accepts writes, in words, or null
+#   awaited_hosts      the hosts that the node needs for that
+#   is_dropped         whether the node has no instance, but is to get one again
+# $silent lists the hosts that are off.
+jq_list_nodes() {
+  jq '
+    # Orders the names of hosts, nodes, instances and databases as people expect, with n2 before n10. In bash, sort -V
+    # does the same.
+    def natural_key: [[strings | scan("[0-9]+|[^0-9]+") | if test("^[0-9]") then tonumber else . end], .];
+    def unique_names: unique_by(natural_key);
+
+    def hosts: map(.host) | unique_names;
+    def outage($state; condition; waits_for): select(condition) | {$state, waits_for: waits_for};
+
+    . as $records | .patroni as $keys
+    | [.incident / " " | .[] | (. / "=") | select(length == 2)[0]] as $given_up
+    | def add_member: $keys["\(.scope)/members/\(.id)"] as $member
+        | . + {is_running: ($member.state == "running" and (IN(.host; $silent | scan("[^, \n]+")) | not)),
+          is_primary: ($member.role | IN("primary", "master"))};
+
+      # Describes a node from its instances. The first outage that applies is reported.
+      def describe_node: .[0] as {$scope, $database} | map(select(.is_running)) as $running
+        | ($running | map(select(.is_primary)) | sort_by(.id != $keys["\($scope)/leader"])[0]) as $primary
+        | (map(select(.is_running | not)) | hosts) as $absent
+        | ($absent - $given_up - ($records.removed[$database].lost_hosts // [])) as $awaited
+        | (if $running == [] then "down" else "read-only" end) as $without_primary
+        | {node: $scope, primary: $primary.host, replicas: ($running - [$primary] | hosts), awaited_hosts: []} + first(
+          outage("down"; IN(($scope / ":")[1]; $records.removed[$database].closed[]?); "its copy to be verified"),
+          outage("read-only"; $primary and $records.promotions[$scope].read_only[0]; "its promotion to be finished"),
+          outage("read-only"; $running == [$primary] and ($keys["\($scope)/config"] | .synchronous_mode and .synchronous_mode_strict);
+            "a synchronous standby") + {awaited_hosts: $awaited},
+          outage("writable"; $primary; null),
+          outage($without_primary; $awaited != []; "its instance on \($awaited | join(", "))") + {awaited_hosts: $awaited},
+          outage("down"; $running == []; "the removal of \($absent | join(", "))"),
+          outage("read-only"; $records.holds[$scope]; "a promotion by recover.sh"),
+          outage("read-only"; true; "Patroni to elect a primary"));
+
+      # Lists the nodes that a removal has dropped, or whose database was deleted to be restored.
+      def list_dropped_nodes:
+        (.restore | to_entries[] | {node: "\(.key):\(.value.request.spec.nodes[].name)", waits_for: "its database to be restored"}),
+        ((.instances | map(.database) | unique[]) as $database | .removed[$database].hosts // {} | to_entries[]
+          | .key as $host | select(IN($host; $records.retired | keys[], ($planned_retirements / ",")[]) | not)
+          | .value.nodes[]? | select(IN(.host_ids[]; $host))
+          | {node: "\($database):\(.name)", waits_for: "a new copy on \($host)"});
+
+      [(.instances | map(add_member) | group_by(.scope)[] | describe_node + {is_dropped: false}),
+        (list_dropped_nodes + {state: "down", primary: null, replicas: [], awaited_hosts: [], is_dropped: true})]
+    | group_by(.node | natural_key) | map(first)' "$@"
+}
+
+# ==== 23. The next step ===============================================================================================
+
+# == build-state.jq
+
+# Builds the state document from recover.sh's observations: see get_state there. Reads the result of
+# read_etcd_database_state, or null if etcd has not been read, and then the database nodes. Each line of $hosts is
+# ID MEMBERSHIP DECISION CONFIRMATION, and each line of $scripts is PATH ROLE HOST TARGET WHEN.
+jq_build_state() {
+  jq '
+    def words: [scan("[^, \n]+")];
+    def lines: [split("\n")[] | select(. != "")];
+    def is_in($list): IN($list | words[]);
+
+    input as $records | input as $nodes | [$records.instances[]?.database] as $databases
+    | ($hosts | lines | map(split(" ") as [$id, $membership, $decision, $confirmation] | {$id, $membership,
+        is_server: ($id | is_in($servers)),
+        is_down: ($id | is_in($down)),
+        decision: (if $decision == "-" then null else $decision end),
+        is_removal_confirmed: ($confirmation == "yes"),
+        runs_old_cluster: ($id | is_in($old_cluster)),
+        is_cleared: ($id | is_in($cleared)),
+        lacks_timers: ($id | is_in($without_timers)),
+        has_quarantine: IN($id; $records.quarantine[]?.host)}
+      | if .membership == "removed" and $records.retired[$id] then .membership = "retired" else . end)) as $all_hosts
+    | [$all_hosts[] | select(.membership | IN("member", "absent"))] as $registered
+
+    # Whether the re-add script has work to do for one database, to give it back what removed hosts had.
+    | def has_work: .lost_hosts[0] or .copied[0] or .closed[0] or .first_backups[0]
+        or any(.hosts | keys[]; IN($registered[].id))
+        or (.voters and [$registered[] | select(.is_server).id] - .voters != []);
+      {
+        $host, $recovery_host,
+        incident: {
+          id: (if $is_announced == "yes" then $records.recovery else null end),
+          stage: ($incident | words[0] // "none"),
+          $is_verified,
+          undecided: ($undecided | words)},
+        cluster: {
+          api: (if $registered != [] then "up" elif $is_api_down == "yes" then "down" else "unknown" end),
+          etcd: (if $records then "read" elif $is_etcd_unread == "yes" then "unread" else "unasked" end),
+          voters: ($voters | words),
+          absent_voters: ($absent_voters | words)},
+        machine: {
+          $credentials,
+          is_join_unfinished: ($is_join_unfinished == "yes"),
+          finished_phases: ($finished_phases | words),
+          needs_forced_swarm: ($needs_forced_swarm == "yes")},
+        hosts: $all_hosts,
+        $nodes,
+        databases: {
+          held: ($held | words),
+          unrestored: ($records.restore | if . then keys else null end),
+          # A deleted database gives "maybe", because the operator may still want to restore it from its saved spec.
+          lack_instances: (if any($records.removed[$databases[]] | values; has_work) or ($records.restore // {}) != {} then "yes"
+            elif $may_lack_instances or any($records.removed[]?; .deleted) then "maybe" else "no" end)},
+        findings: [($records.repairs // {} | to_entries[] | {key, text: .value}),
+            ($records.warnings // {} | to_entries[] | select(.value.accepted_in == "") | {key, text: .value.text})
+          | {database: (.key / "/")[0], text} | select(IN(.database; $databases[]))],
+        repairs: ($records.verdicts | if . then
+          map(select(.findings != []) | {(.database): {changes, plan_id, questions, findings}}) | add // {} else null end),
+        scripts: ($scripts | lines | map(split(" ") as [$path, $role, $host, $target, $when]
+          | {$path, $role, $host, $target, is_planned: ($when == "always")})),
+        run: {
+          options: ($options | with_entries(select(.value != ""))),
+          has_requests: ($requests != ""),
+          $position,
+          has_applied: ($last_applied != ""),
+          has_tried_set_up: ($is_set_up_tried == "yes"),
+          has_left_databases: ($unfinished_databases != ""),
+          postponed: (if $postponed == "" then null else $postponed end),
+          failure: (if $failure == "" then null else $failure end)}
+      }' "$@"
+}
+
+# == conclude.jq
+
+# Reads the state document at the end of a run. Prints the exit status, the object for --json, and then the lines of the
+# summary. $ending has the fields that the last action has chosen, and $reports the lines of JSON from the scripts.
+jq_conclude() {
+  jq '
+    # Orders the names of hosts, nodes, instances and databases as people expect, with n2 before n10. In bash, sort -V
+    # does the same.
+    def natural_key: [[strings | scan("[0-9]+|[^0-9]+") | if test("^[0-9]") then tonumber else . end], .];
+    def unique_names: unique_by(natural_key);
+    # Formats the result of jq_list_nodes or jq_list_local_nodes as the lines of a table.
+    def format_node_table:
+      def cell: if . == null or . == "" then "-" else . end;
+      select(. != []) | .[0].seen_on as $only_host
+      | [["NODE", "STATE", "PRIMARY", "REPLICAS", "WAITS FOR"],
+        (.[] | [.node, .state, .primary, (.replicas | join(",")), .waits_for] | map(cell))]
+      | (transpose | map(map(length) | max + 2)) as $widths
+      | (.[] | [range(4) as $i | .[$i] + " " * ($widths[$i] - (.[$i] | length))] + [.[4]] | add),
+        ($only_host | values | "That table has only the instances on \(.), because etcd cannot be read from here");
+
+    def lines: [split("\n")[] | select(. != "")];
+    def shorten: (.[:8] | join(", ")) + if length > 8 then " and \(length - 8) more" else "" end;
+
+    . as $state | [$reports | lines[] | fromjson?] as $entries
+    | def reported($kind): [$entries[] | select(.kind == $kind)];
+      def names($kind): [reported($kind)[].names / "," | .[]] - [""] | unique_names;
+      def reminders: "Reminder: \(reported("reminder") | map(.text) | unique_names[])";
+      (.run.options | .["--status"] // .["--json"]) as $is_status
+
+    # Status 0 says that nothing is left to do on this host. That is not so while a database awaits the operator'\''s decision
+    # on the recovery host, or while this server lacks its timers, even if the next step is on another host.
+    | [select($ending.status == "0")
+        | (select(.host == .recovery_host).incident.undecided | select(. != []) | "your decision on \(join(", "))")
+          // (.hosts[] | select(.id == $state.host and .lacks_timers) | "setting up \(.id)")] as $work_here
+    | ([.run.postponed | values | "the databases lack instances"] + $left + $work_here) as $all_left
+
+    | (if $work_here == [] then $ending.status else 3 end),
+      ({format: "recover/1", plan: $ending.plan, host, recovery_host, state: $ending.state, text: $ending.text,
+        done: ($finished | lines), left: $all_left,
+        next: ($ending | if .script == "" then null else {script, host, address} end),
+        databases: reported("databases")[-1].statuses,
+        repairs: (if .cluster.api == "up" then .repairs else {} end),
+        incident: (.incident | {id, stage}), hosts: (.hosts | map({id, membership, decision})), nodes, findings} | tojson),
+      ($completed | lines | select(. != []) | "Done: \(join(", "))"),
+      # remote.sh goes on to the next host by itself, and prints the table of nodes whenever that has changed.
+      if $ending.is_brief == "yes" then reminders else
+        (names("dropped") | select(. != []) | "Dropped: \(shorten)"),
+        # The Control Plane continues an update even after the script that sent it has stopped.
+        (names("dropping") - names("dropped") | select(. != []) | "Possibly dropped, by an unfinished update: \(shorten)"),
+        (.nodes | format_node_table),
+        (select(.cluster.api == "up")
+          | "Cluster: the API is up\([reported("cluster")[-1].text | values | "; \(.)"][0] // "")",
+            "Databases: \(reported("databases")[-1].text // (select($is_status | not) | "not verified by this run"))",
+            reminders),
+        (select($is_status | not) | $all_left | select(. != []) | "Left to do: \(join("; "))"),
+        $ending.text
+      end' "$@"
+}
+
+# == describe-progress.jq
+
+# Reads the state document, and prints the lines "Done so far" and "Unfinished" of --status. Prints nothing if this host
+# knows of no recovery. $saved has the saved decisions, as HOST=ACTION, and $phases counts the recorded phases.
+jq_describe_progress() {
+  jq '
+    # Says which of the recovery'\''s scripts have work to do, according to the state document.
+
+    # These are about a script.
+    def is_phase: .role | IN("prepare", "restore", "rewrite", "start");
+
+    # These are about a host. A server is a member while it votes, even if it is down. A client host is one while it is up.
+    def is_member: .membership == "member";
+    def is_registered: .membership | IN("member", "absent");
+    def is_removed: .membership | IN("removed", "retired");
+    def is_named_by($value): IN(.id; ($value // "") / "," | .[]);
+
+    # These are about the whole document.
+    def has_non_voting_server: any(.hosts[]; .is_server and .membership == "absent");
+    def has_no_recovery: .cluster.etcd == "read" and .incident.id == null;
+    def is_healthy_without_recovery: has_no_recovery and (has_non_voting_server | not);
+    # On the recovery host, the dry run of each phase shows whether that phase is done.
+    def may_need_quorum_restored: .run.options["--quorum-intact"] == null
+      and (.host == .recovery_host or .cluster.api != "up" or has_no_recovery);
+
+    # Returns the scripts in order, each with its `index` and with two flags:
+    #   is_needed    this recovery includes the script. On this host, its dry run then shows whether it is done
+    #   is_pending   the cluster shows that the script is not done. That is all that one host can know about another
+    def assess_scripts:
+      . as $state | .run.options as $options | INDEX(.hosts[]; .id) as $hosts
+      | def is_this_host: .id == $state.host;
+        # A replacement machine has the name of a host that the cluster still lists, but not its credentials.
+        def is_replacement: is_this_host and is_registered and $state.machine.credentials != "intact";
+        def is_still_joining: is_this_host and $state.machine.is_join_unfinished;
+
+        # $is_planned is true if the inventory expects this of the host. Decisions and observations take precedence.
+        def returns_with_disk($is_planned): (.decision or is_removed or is_replacement or is_still_joining | not)
+          and ($is_planned or is_this_host or is_named_by($options["--reattach"]));
+        def must_be_removed($is_planned): $is_planned or .decision != null or is_replacement or is_named_by($options["--reattach"]);
+        def joins_as_new_host($is_planned): .decision == null
+          and if $is_planned then is_this_host or .membership != "retired"
+            else is_named_by($options["--join"]) or is_still_joining or (is_this_host and is_removed) end;
+
+        # Verification would take minutes and restart the servers, only to report a held node as broken.
+        def has_every_primary:
+          all($state.databases.held[]; {id: (. / ":")[0]} | is_named_by($options["--skip-verification"]));
+
+        def is_needed: .role as $role
+          | (.is_planned and ($role == "reattach" or $options["--quorum-intact"] == null)) as $is_planned
+          | if is_phase then $state | may_need_quorum_restored else $hosts[.target]
+            | if $role | IN("reattach", "client-restart", "client-swarm") then returns_with_disk($is_planned)
+              elif $role == "remove" then must_be_removed($is_planned)
+              elif $role | IN("join", "client-clear", "client-join") then joins_as_new_host($is_planned)
+              elif $role == "re-add" then $state.databases.lack_instances != "no"
+              elif $role == "verify" then has_every_primary
+              else true end end;
+
+        def is_unverified: $state | (.incident.is_verified | not) or .databases.unrestored != [];
+        def is_pending: .role as $role | is_phase or ($hosts[.target]
+          | if $role == "remove" then (is_removed | not) and (.decision != null or is_replacement or (is_member | not))
+            elif $role == "client-swarm" then $state.run.has_applied and (is_member | not) # it is down until it is started
+            elif $role == "client-clear" then is_member or .is_cleared | not
+            elif $role == "re-add" then $state.databases.lack_instances == "yes"
+            elif $role == "clients" then is_unverified
+            elif $role == "verify" then is_unverified or $state.incident.undecided != []
+            else is_member | not end);
+
+        .scripts | [keys[] as $index | .[$index] | . + {$index, is_needed: is_needed, is_pending: is_pending}];
+
+    # Takes the document, and returns the other hosts that were removed and that a new machine is expected to replace. A host
+    # that the inventory retires has no script for joining.
+    def list_unreplaced_hosts: . as $state | [.scripts[] | select(.role | IN("join", "client-clear")).target] as $replaceable
+      | .hosts[] | select(.membership == "removed" and .id != $state.host and IN(.id; $replaceable[]));
+
+    . as $state | assess_scripts as $scripts
+    | def has_work($role; $target): any($scripts[]; .role == $role and .target == $target and .is_needed and .is_pending);
+      def is_pending($role): any($scripts[]; .role == $role and .is_pending);
+      def forced_swarm: select(.machine.needs_forced_swarm) | "forcing a new Swarm cluster";
+
+      def list_finished_tasks:
+        "etcd has quorum with \(.cluster.voters | join(", "))",
+        (.hosts[] | select(is_removed) | "\(.id) is removed"),
+        (select(.incident.is_verified) | "the cluster is verified");
+
+      def list_unfinished_tasks:
+        forced_swarm,
+        (.hosts[] | select(is_registered)
+          | if IN("\(.id)=\(.decision)"; $saved / " " | .[]) then "removing \(.id), which must stay off (confirmed: \(.decision))"
+            elif has_work("remove"; .id) then "removing \(.id)"
+            elif .is_down or (is_member | not) then "bringing \(.id) back" else empty end),
+        "replacing \(list_unreplaced_hosts.id)",
+        (.hosts[] | select(.lacks_timers) | "setting up \(.id)"),
+        (.hosts[] | select(.has_quarantine and (.is_server | not)) | "checking the instances on \(.id)"),
+        "giving \(.databases.held[]) a primary",
+        (select(is_pending("re-add")) | "updating the databases"),
+        if .incident.undecided != [] then "your decision on \(.incident.undecided | join(", "))"
+        else select(is_pending("verify")) | "verification" end;
+
+      if .host == .recovery_host and may_need_quorum_restored
+        and (IN("start"; $state.machine.finished_phases[]) or is_healthy_without_recovery | not) then
+        {finished: [select($phases > 0) | "\($phases) of the 4 phases that restore quorum"],
+          unfinished: [forced_swarm, "restoring quorum, and all later steps"]}
+      elif .incident.id then {finished: [list_finished_tasks], unfinished: [list_unfinished_tasks]}
+      else empty end
+    | "Done so far: \(.finished | if . == [] then "nothing on \($state.host)" else join("; ") end)",
+      "Unfinished: \(.unfinished | if . == [] then "nothing" else join("; ") end)"' "$@"
+}
+
+# == forecast-recovery.jq
+
+# Reads the state document, and prints the reports for a screen that has the effects of the whole recovery. $reports has
+# those of the next script, and $records[0] has the database instances, as far as they are known.
+#
+# Once the operator has confirmed that screen, a later script is applied without a question if each of its effects is on
+# the screen, or matches a pattern in the `covers` of a row. Any other effect, such as the deletion of a database, or a
+# host that is not off after all, brings a question of its own.
+jq_forecast_recovery() {
+  jq '
+    # Orders the names of hosts, nodes, instances and databases as people expect, with n2 before n10. In bash, sort -V
+    # does the same.
+    def natural_key: [[strings | scan("[0-9]+|[^0-9]+") | if test("^[0-9]") then tonumber else . end], .];
+    def unique_names: unique_by(natural_key);
+    # Says which of the recovery'\''s scripts have work to do, according to the state document.
+
+    # These are about a script.
+    def is_phase: .role | IN("prepare", "restore", "rewrite", "start");
+
+    # These are about a host. A server is a member while it votes, even if it is down. A client host is one while it is up.
+    def is_member: .membership == "member";
+    def is_registered: .membership | IN("member", "absent");
+    def is_removed: .membership | IN("removed", "retired");
+    def is_named_by($value): IN(.id; ($value // "") / "," | .[]);
+
+    # These are about the whole document.
+    def has_non_voting_server: any(.hosts[]; .is_server and .membership == "absent");
+    def has_no_recovery: .cluster.etcd == "read" and .incident.id == null;
+    def is_healthy_without_recovery: has_no_recovery and (has_non_voting_server | not);
+    # On the recovery host, the dry run of each phase shows whether that phase is done.
+    def may_need_quorum_restored: .run.options["--quorum-intact"] == null
+      and (.host == .recovery_host or .cluster.api != "up" or has_no_recovery);
+
+    # Returns the scripts in order, each with its `index` and with two flags:
+    #   is_needed    this recovery includes the script. On this host, its dry run then shows whether it is done
+    #   is_pending   the cluster shows that the script is not done. That is all that one host can know about another
+    def assess_scripts:
+      . as $state | .run.options as $options | INDEX(.hosts[]; .id) as $hosts
+      | def is_this_host: .id == $state.host;
+        # A replacement machine has the name of a host that the cluster still lists, but not its credentials.
+        def is_replacement: is_this_host and is_registered and $state.machine.credentials != "intact";
+        def is_still_joining: is_this_host and $state.machine.is_join_unfinished;
+
+        # $is_planned is true if the inventory expects this of the host. Decisions and observations take precedence.
+        def returns_with_disk($is_planned): (.decision or is_removed or is_replacement or is_still_joining | not)
+          and ($is_planned or is_this_host or is_named_by($options["--reattach"]));
+        def must_be_removed($is_planned): $is_planned or .decision != null or is_replacement or is_named_by($options["--reattach"]);
+        def joins_as_new_host($is_planned): .decision == null
+          and if $is_planned then is_this_host or .membership != "retired"
+            else is_named_by($options["--join"]) or is_still_joining or (is_this_host and is_removed) end;
+
+        # Verification would take minutes and restart the servers, only to report a held node as broken.
+        def has_every_primary:
+          all($state.databases.held[]; {id: (. / ":")[0]} | is_named_by($options["--skip-verification"]));
+
+        def is_needed: .role as $role
+          | (.is_planned and ($role == "reattach" or $options["--quorum-intact"] == null)) as $is_planned
+          | if is_phase then $state | may_need_quorum_restored else $hosts[.target]
+            | if $role | IN("reattach", "client-restart", "client-swarm") then returns_with_disk($is_planned)
+              elif $role == "remove" then must_be_removed($is_planned)
+              elif $role | IN("join", "client-clear", "client-join") then joins_as_new_host($is_planned)
+              elif $role == "re-add" then $state.databases.lack_instances != "no"
+              elif $role == "verify" then has_every_primary
+              else true end end;
+
+        def is_unverified: $state | (.incident.is_verified | not) or .databases.unrestored != [];
+        def is_pending: .role as $role | is_phase or ($hosts[.target]
+          | if $role == "remove" then (is_removed | not) and (.decision != null or is_replacement or (is_member | not))
+            elif $role == "client-swarm" then $state.run.has_applied and (is_member | not) # it is down until it is started
+            elif $role == "client-clear" then is_member or .is_cleared | not
+            elif $role == "re-add" then $state.databases.lack_instances == "yes"
+            elif $role == "clients" then is_unverified
+            elif $role == "verify" then is_unverified or $state.incident.undecided != []
+            else is_member | not end);
+
+        .scripts | [keys[] as $index | .[$index] | . + {$index, is_needed: is_needed, is_pending: is_pending}];
+
+    # Takes the document, and returns the other hosts that were removed and that a new machine is expected to replace. A host
+    # that the inventory retires has no script for joining.
+    def list_unreplaced_hosts: . as $state | [.scripts[] | select(.role | IN("join", "client-clear")).target] as $replaceable
+      | .hosts[] | select(.membership == "removed" and .id != $state.host and IN(.id; $replaceable[]));
+
+    def names: unique_names | join(", ");
+    def field: unique_names | join(",");
+    def row($subject; $effect; $text; $covers): {kind: "effect", $subject, $effect, $text, $covers};
+
+    . as $state | assess_scripts as $scripts | $records[0] as $records
+    | def awaits(roles): .id as $id | any($scripts[]; .target == $id and (.role | IN(roles)) and .is_needed and .is_pending);
+      def can_join: .id as $id | .decision != "retire" and any($scripts[]; .target == $id and (.role | IN("join", "client-clear")));
+      def is_reattached: is_named_by($state.run.options["--reattach"]);
+
+      [.hosts[] | select(awaits("remove") and (is_reattached | not))] as $removals | ($removals | map(.id)) as $lost
+    | ($removals + [.hosts[] | select(.membership == "removed")] | map(select(can_join).id)) as $newcomers
+    | [.hosts[] | select(awaits("reattach") or is_reattached).id] as $returning
+    | ($records.instances // [] | group_by(.scope | natural_key) | map(map(.host) as $hosts
+      | {scope: .[0].scope, $hosts, lost: ($hosts - ($hosts - $lost)), kept: ($hosts - $lost)})) as $nodes
+    | ($nodes | map(select(.lost != []))) as $victims
+    | ([$victims[].scope | split(":")[0]] + [$records.removed // {} | to_entries[] | select(.value.hosts[$newcomers[]]).key]
+      | unique_names) as $updated
+
+    | def has_replicas: $nodes == [] or any($nodes[]; .hosts[1]);
+
+      def etcd_rows: select(any($reports[]; .effect == "server-is-lost"))
+        | row("etcd"; "lacks-changes"; "lacks any change that only the lost servers had"; []);
+
+      def host_rows:
+        ($removals[] | select(can_join | not) | row(.id; "retired"; "must stay off, and is removed for good, without a replacement"; [])),
+        ($removals[] | select(can_join) | row(.id; "replaced"; "must stay off, and is removed for good"; [])),
+        ($newcomers[] | row(.; "joins"; "joins as a new machine, which takes the place of the old one everywhere";
+          ["\(.) \("cleared", "joins-swarm:\($state.recovery_host)", "replaces-node", "ready-for-copies", "set-up")",
+            "databases uninterrupted"])),
+        ($returning[] | row(.; "rejoins"; "then rejoins with its databases. Its old etcd data is set aside"; ["* keeps-instance:\(.)"])),
+        row("hosts"; "restart"; "restart their Control Plane where needed, \(if $restarts_together
+          then "the servers all at once, so the API is down" else "one server at a time" end). Postgres keeps running";
+          ["* restarts", "* restarts-last", "* started"]);
+
+      def node_rows: $victims[]
+        | if .kept == [] then row(.scope; "dropped:\(.lost | field)"; "is DROPPED, with any rows not yet replicated from \(.lost | names)"; [])
+          else row(.scope; "shrinks:\(.lost | field):\(.kept | field)";
+            "loses its instance on \(.lost | names), with any commits that only that has, and keeps running on \(.kept | names)";
+            ["\(.scope) promotes:*:\(.lost | field)"]) end;
+
+      def database_rows:
+        ($updated[] | row(.; "updated"; "is updated, which restarts Postgres where a setting needs it, as after an upgrade of the Control Plane";
+          ["\(.) compared", "\(.):* kept:*"])),
+        ($updated[] | select($newcomers != [])
+          | row(.; "re-added"; "gets copies of its instances on the new machines, and new etcd passwords. If that update stalls, its primaries step down";
+            ["\(.) \("re-added:*", "new-passwords", "new-members", "backed-up")", "\(.):* \("copied:*", "closed", "completed")"])),
+        (select(has_replicas)
+          | row("replicas"; "promoted"; "take over where a primary is missing, unless an absent instance may have newer commits. One that returns with commits of its own is set aside";
+            ["* promotes-most-advanced", "* replica-rejoins:*"]),
+            row("replicas"; "resume"; "then resume replication, which can leave commits of the old primary missing on some nodes. Verification reports those";
+              ["* resumes-replication"])),
+        row("databases"; "verified"; "are verified. No row changes unless you confirm a plan for it"; []);
+
+      def irreversible_effects:
+        ($reports | map(select(.kind == "irreversible"))[-1].text | values | select(. != "") | rtrimstr(".")),
+        (select(has_replicas and all($reports[]; .effect // "" | test("promote") | not)) | "promoting a replica where that is needed"),
+        (select($returning != []) | "rejoining, after which there is no rollback"),
+        (select($lost != [] and all($reports[]; .effect | IN("replaced", "retired") | not))
+          | "removing \($lost | names)",
+            ($victims | select(. != []) | "dropping \(map("\(if .kept == [] then "" else "the instance of " end)\(.scope) on \(.lost | names)") | join(", "))"));
+
+      # The restore plan calls a removal a later decision, which it is not on this screen.
+      [$reports[] | select(.kind == "effect" and (.effect | IN("server-is-lost", "client-is-lost", "is-lost", "given-up") | not))] as $own
+    | def place: .subject | if . == "etcd" then [0] elif IN($state.hosts[].id) then [1, natural_key] elif IN("hosts", "Swarm") then [2]
+        elif IN("replicas", "databases") then [4] else [3, natural_key] end;
+      # A row that the next script has reported too keeps that wording, so that the table shows it once.
+      def keep_wording: . as $row | . + first(($own[] | select(.subject == $row.subject and .effect == $row.effect) | {text}), {});
+
+      ($reports[] | select(.kind == "detail")),
+      ($own + [etcd_rows, host_rows, node_rows, database_rows | keep_wording] | sort_by(place)[]),
+      {kind: "irreversible", text: ([irreversible_effects] | if . == [] then "" else join("; ") + "." end)},
+      (select($lost != []) | {kind: "removal", hosts: ($lost | join(","))})' "$@"
+}
+
+# == summarize-records.jq
+
+# Summarizes the recovery's records in etcd for recover.sh. Reads the result of read_etcd_database_state, and prints
+# five fields, separated by semicolons:
+#   1   the held database nodes, whose promotion is blocked
+#   2   the hosts on which a Patroni seems to run
+#   3   the ID of the latest recovery
+#   4   the value of the key plan-recovery/incident, which says how far that recovery has come
+#   5   HOST=STATE for each server whose backup timers have a recorded state: see save_timer_state
+jq_summarize_records() {
+  jq '
+    .patroni as $keys
+    | [(.holds | keys), ([.instances[] | select($keys["\(.scope)/members/\(.id)"]).host] | unique), [.recovery], [.incident],
+      [.["set-up"] | to_entries[] | "\(.key)=\(.value)"]]
+    | map(join(" ")) | join(";")' "$@"
 }
 
 set -euo pipefail

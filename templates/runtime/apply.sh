@@ -25,10 +25,9 @@ main() {
 # Prints a step's title and calls the step's function. A dry run does not call the function, but lists the changes that
 # it may make. If the title has further lines with details, a dry run prints those lines instead of the changes.
 step() {
-  local title line
+  local title line action=("${@:2}")
   local -a plan
   { IFS= read -r title && mapfile -t plan; } <<<"$1"
-  shift
   print_review_section_title # the previous step may have run a script that printed another title
   record_event step title="${title}"
   # Hide a leading step number such as 2.3, because the operator could mistake it for the number in a script's name. The
@@ -37,12 +36,12 @@ step() {
   if is_dry_run; then
     print_dry_run_detail "  ${title}"
     for line in "${plan[@]}"; do print_dry_run_detail "    ${line}"; done
-    if ((${#plan[@]} == 0)); then show_planned_changes "$*"; fi
+    if ((${#plan[@]} == 0)); then show_planned_changes "${action[*]}"; fi
   else
     if is_screen_quiet; then notify_heartbeat "step ${title}"; else print_line "${title}"; fi
     for line in "${plan[@]}"; do narrate "  ${line}"; done
     CURRENT_STEP="${title}"
-    "$@"
+    "${action[@]}"
   fi
 }
 
@@ -93,12 +92,16 @@ list_effects_to_confirm() {
   fi
 }
 
+# Creates the data directory of a new machine.
+# Trusted: the directory is empty.
+create_data_dir() { mkdir -p -- "${DATA_DIR}"; }
+
 # Moves the log from memory to the data directory. Nothing is written to disk until the preflight checks have passed.
 move_log_to_disk() {
   local given_options="$1"
   local queue="${EVENT_QUEUE}" login=''
   if [[ ! -d "${DATA_DIR}" ]]; then
-    mkdir -p -- "${DATA_DIR}"
+    create_data_dir
     lock_and_enter_data_dir
   fi
   mkdir -p -- plan-recovery

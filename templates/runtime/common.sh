@@ -64,6 +64,7 @@ report_interrupt() {
 }
 
 # Runs on every exit. Stops this script's background jobs, and deletes its temporary files, which may contain secrets.
+# Trusted: the hooks that it runs by name are functions of this script, and are checked like all others.
 clean_up() {
   local status="$1"
   local hook

@@ -99,6 +99,7 @@ collect_recoveries() {
   done
 }
 
+# Trusted: it creates only an empty directory, where the operator has asked for one.
 create_dir_for_etcd_copy() {
   local parent="$1"
   local resolved
@@ -111,6 +112,7 @@ create_dir_for_etcd_copy() {
 
 # Reads the revision of a stopped member by starting etcd on a copy of its data. The member's write-ahead log may be
 # ahead of its database file, so the revision is known only after etcd has replayed that log.
+# Trusted: etcd runs on a copy of the data, and listens only on loopback.
 check_stopped_etcd_on_copy() {
   local client_url='http://127.0.0.1:32379' peer_url='http://127.0.0.1:32380'
   local etcd_pid failure

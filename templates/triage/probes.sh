@@ -26,6 +26,7 @@ start_check() {
 }
 
 # Waits up to the given number of seconds for the background checks, and then kills those that are still running.
+# Trusted: it signals only processes that this script has started.
 wait_for_probes() {
   local seconds="$1"
   local started="${SECONDS}" running
@@ -48,6 +49,7 @@ has_required_probe_running() {
 
 # Kills all descendants of a process. Each process is suspended before its children are killed. Otherwise the process
 # could notice that its child was killed, and report that as a failed check.
+# Changes for its caller: kills the descendants of the given process.
 kill_descendants() {
   local parent="$1"
   local child children=''
@@ -60,6 +62,7 @@ kill_descendants() {
 } 2>/dev/null
 
 # Cleans up when triage.sh exits: kills the running probes, and deletes their temporary files.
+# Trusted: it signals only processes that this script has started.
 remove_probe_files() {
   disown -a
   kill_descendants "$$"

@@ -55,7 +55,7 @@ const harmless = [
   /^call_rclone: rclone /u, // lists features; transfers go through run
   /^get_pgbackrest_info: .* pgbackrest info /u,
   /^stream_snapshot: \$\{extract/u, // tar, to standard output
-  /^(query_with_timeout: docker exec|run_postgres_client: \$\{program\}) /u, // a SELECT
+  /^(run_psql: docker exec|run_postgres_client: \$\{program\}) /u, // a SELECT
   /^read_wal: docker_once run --rm --network none /u, // pg_waldump, on a read-only mount
   // These write below SCRATCH, which is in memory.
   /^save_restore_plan: > \$\{OPTIONS\['--save-plan'\]\}$/u, // the file that the operator has asked for
@@ -86,7 +86,7 @@ const exempt = new Set([
 
 /** Changes that cannot go through `run`. */
 const unlogged = [
-  /^move_log_to_disk: /u,
+  /^(create_data_dir|move_log_to_disk): /u,
   /^start_temporary_etcd: (etcd |> \$\{log_file\}$)/u, // runs in the background, and logs its own command
   /^(start_api_task|create_swarm_object): \w+_request /u, // they log their requests, and need the response
   /^follow_task: \$\{watcher\} /u, // it is passed by name, and checked like a probe

@@ -99,10 +99,10 @@ test('a read in a condition has a branch for its failure, unless that takes the 
 
 test('no function prints a word in place of failing', () => {
   const printing = functions.filter(({ text }) => /\becho '?(unknown|null)\b/u.test(text));
-  expect(printing.map(({ name }) => name)).toEqual([
-    'probe_etcd_member', // such a member may have a leader, which stops a recovery
+  expect(printing.map(({ name }) => name).sort()).toEqual([
     'format_time_since', // it only describes a backup's age
     'get_backup_age', // likewise
+    'probe_etcd_member', // such a member may have a leader, which stops a recovery
   ]);
 });
 

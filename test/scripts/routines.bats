@@ -63,7 +63,7 @@ run_unattended() {
   run_in_bundle host-1 'bash recover.sh --json 2>/dev/null'
   assert_equal "$(jq -r '"\(.state) \(.next.host)"' <<<"${output}")" 'elsewhere host-2'
   fields=$(sed -n '/^## The JSON/,/^## /p' "${TEST_HOME}/../templates/manual/unattended.md" | cut -s -d '|' -f 2)
-  assert_equal "$(grep -oE '\b[a-z]+' <<<"${fields}" | sort)" "$(jq -r 'keys[]' <<<"${output}")"
+  assert_equal "$(grep -oE '\b[a-z_]+' <<<"${fields}" | sort)" "$(jq -r 'keys[]' <<<"${output}")"
 }
 
 # bats test_tags=exhaustive

@@ -34,16 +34,20 @@ export type ChangingFunctions = ReadonlyMap<string, BashFunction>;
 
 /** Returns the functions that declare a change to a host, and all of their direct and indirect callers. */
 export function findFunctionsWithChanges(library: readonly BashFunction[]): ChangingFunctions {
-  const changing = new Set(library.filter(declaresChange).map(({ name }) => name));
-  for (const callee of changing) {
-    for (const { name, words } of library) if (words.has(callee)) changing.add(name);
+  const changing = new Set(library.flatMap(({ name, text }) => (declaresChange(text) ? name : [])));
+  const remaining = new Set(library);
+  for (let known = 0; known < changing.size;) {
+    known = changing.size;
+    for (const each of remaining) {
+      if (each.words.isDisjointFrom(changing)) continue;
+      changing.add(each.name);
+      remaining.delete(each);
+    }
   }
   return new Map(library.filter(({ name }) => changing.has(name)).map((each) => [each.name, each]));
 }
 
-function declaresChange({ text }: Pick<BashFunction, 'text'>): boolean {
-  return /^\s*# (?:Change|Irreversible): /mu.test(text);
-}
+const declaresChange = memoize((text) => /^\s*# (?:Change|Irreversible): /mu.test(text));
 
 interface Source {
   readonly main: string;

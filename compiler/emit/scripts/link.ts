@@ -1,4 +1,4 @@
-// The linker: finds the library functions and constants that a template uses, so that its script needs no other file.
+// The linker: finds the library functions and constants that a template uses, so that its script needs no library.
 
 import { findReferences, parseFunctions, selectReachableFunctions } from '../../bash/functions.ts';
 import type { Plan } from '../../plan/ir.ts';
@@ -55,7 +55,7 @@ const getDependencyResolver = memoize((librarySource) => {
       return { name, text, module: addGlobalsAndStateToHeading(module), file };
     });
     const changing = findFunctionsWithChanges(reached);
-    const chapters = arrangeChapters(source, linked, changing);
+    const chapters = arrangeChapters(source, linked, reached);
     return {
       functions: joinFunctions(chapters),
       contents: formatTableOfContents(chapters),

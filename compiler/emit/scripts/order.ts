@@ -1,63 +1,47 @@
 // Puts the functions of a script in the order in which a reviewer needs them.
 
-import { parseFunctions } from '../../bash/functions.ts';
-import type { ChangingFunctions } from '../changes/collect.ts';
-import { type Chapter, readModuleHeading } from '../headings.ts';
+import { type BashFunction, parseFunctions } from '../../bash/functions.ts';
+import { findCore } from '../core.ts';
+import type { Chapter } from '../headings.ts';
 import { removeFunctions, type ScriptFunction } from '../parts.ts';
-import { findFunctionsOnUsualPath, listExpectedConditions } from '../usual-path.ts';
-
-const baseModule = 1;
+import { entryPoints, findFunctionsOnUsualPath, listExpectedConditions } from '../usual-path.ts';
 
 /**
- * Divides a script's functions into the chapters Steps, Checks, Rarer paths and Helpers, and omits empty chapters. The
- * chapter Steps has the functions that make changes in a typical run, which skips branches marked `# Rarely:`.
+ * Divides a script's library functions into chapters, with the core first, and omits empty chapters. The argument
+ * `definitions` has the same functions as `linked`, parsed.
  */
 export function arrangeChapters(
   source: string,
   linked: readonly ScriptFunction[],
-  changing: ChangingFunctions,
+  definitions: readonly BashFunction[],
 ): readonly Chapter<ScriptFunction>[] {
   const own = parseFunctions(source);
-  const functions = new Map([...own, ...linked].map(({ name, text }) => [name, text]));
-  const expected = listExpectedConditions(source);
-  const listUsualCalls = (start: string) => findFunctionsOnUsualPath(start, functions, expected);
-  const [applied, checked] = [listUsualCalls('apply'), listUsualCalls('preflight')];
-  const usual = new Set([
-    ...checked,
-    ...listUsualCalls('make_and_show_restore_plan'),
-    ...listUsualCalls('guard_phase'),
-    ...listUsualCalls(removeFunctions(source, own)),
-  ]);
-
-  const isFromBaseLibrary = ({ module }: ScriptFunction) =>
-    readModuleHeading(module).number === baseModule;
-  const isStep = (each: ScriptFunction) =>
-    applied.has(each.name) &&
-    (changing.has(each.name) || !(checked.has(each.name) || isFromBaseLibrary(each)));
-  const steps = linked.filter(isStep);
-  const others = linked.filter((each) => !isStep(each) && !isFromBaseLibrary(each));
-  const checks = others.filter(({ name }) => usual.has(name));
+  const core = findCore([...own, ...definitions]);
+  const usual = findFunctionsOnUsualPath(
+    entryPoints + removeFunctions(source, own),
+    new Map([...own, ...linked].map(({ name, text }) => [name, text])),
+    listExpectedConditions(source),
+  );
+  const inCore = linked.filter(({ name }) => core.has(name));
 
   return [
     {
-      title: 'Steps',
-      summary: 'every change on the usual path, in the order of the steps',
-      functions: sortFilesByFirstCall(steps, applied),
+      title: 'Core',
+      summary: 'the changes, guards and rules of the usual path, in the order in which they run',
+      functions: sortFilesByFirstCall(
+        inCore.filter(({ name }) => usual.has(name)),
+        usual,
+      ),
     },
     {
-      title: 'Checks',
-      summary: 'what the usual path reads and requires. A review of that path can stop here',
-      functions: sortFilesByFirstCall(checks, usual),
+      title: 'Rarer core',
+      summary: 'the same for an unusual incident or a failure. A review can stop here',
+      functions: inCore.filter(({ name }) => !usual.has(name)),
     },
     {
-      title: 'Rarer paths',
-      summary: 'what only an unusual incident or a failure reaches',
-      functions: others.filter(({ name }) => !usual.has(name)),
-    },
-    {
-      title: 'Helpers',
-      summary: 'messages, options, waits and files, which all scripts share',
-      functions: linked.filter((each) => !isStep(each) && isFromBaseLibrary(each)),
+      title: 'Read-only',
+      summary: 'observing, waiting and printing. plan compile has checked that it changes nothing',
+      functions: linked.filter(({ name }) => !core.has(name)),
     },
   ].filter((chapter) => chapter.functions.length > 0);
 }

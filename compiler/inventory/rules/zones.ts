@@ -23,7 +23,7 @@ function checkZoneNames({ hosts }: Draft, report: Reporter): readonly Diagnostic
       report('INV067', ['hosts', index, 'zone'], {
         what: `"${zone}" is both a host and a zone`,
         why: `--lost ${zone} could mean either.`,
-        remedy: 'Rename the zone. No script depends on its name.',
+        remedy: 'Rename the zone.',
       }),
     );
 }

@@ -78,755 +78,26 @@ main() {
 
 # ---- functions
 
-# #### Checks ##########################################################################################################
-
-# ==== 24. Monitoring ==================================================================================================
-# Observes the hosts and the cluster, and changes neither. triage.sh reports their state after an incident, and watch.sh
-# warns of problems before an incident.
-#
-# Sets: HEALTH, HEALTHY_URL, HOST, LOCAL_CLUSTER_ID, MESSAGES, METRIC_NAMES, PERFORMANCE_DATA, SAMPLES_OF,
-#   UNKNOWN_MEMBERS, VOTERS
-# State in plan-recovery/, on disk or in etcd: closed, exposure, holds, log, obstacles, snapshots
-
-# == watch/report.sh
-# Collecting and printing the results of watch.sh.
-
-# Ends watch.sh with the Nagios status UNKNOWN, and prints the reason.
-exit_unknown() {
-  local message="$1"
-  echo "UNKNOWN: ${message}"
-  exit "${UNKNOWN}"
-}
-
-# Adds a message to watch.sh's status line, under a Nagios status such as OK or WARNING.
-add_check_result() {
-  local status="$1" message="$2"
-  MESSAGES[status]+="${message}; "
-}
-
-# Adds a Prometheus sample. Callers omit a value that could not be determined, so that it cannot be mistaken for 0.
-# Samples are grouped by metric, because the text format requires all samples of a metric to be adjacent.
-add_metric() {
-  local name="plan_$1" value="$2" help="$3" labels="${4:-}"
-  if [[ -z "${SAMPLES_OF["${name}"]:-}" ]]; then
-    METRIC_NAMES+=("${name}")
-    SAMPLES_OF["${name}"]="# HELP ${name} ${help}"$'\n'"# TYPE ${name} gauge"
-  fi
-  SAMPLES_OF["${name}"]+=$'\n'"${name}{cluster=\"${CLUSTER}\",host=\"${HOST}\"${labels:+,${labels}}} ${value}"
-}
-
-# Adds a metric that is 1 if `value` equals `expected`. Otherwise the metric is 0, and a warning is added too.
-add_boolean_metric() {
-  local metric="$1" value="$2" expected="$3" help="$4" warning="$5"
-  if [[ "${value}" == "${expected}" ]]; then
-    add_metric "${metric}" 1 "${help}"
-  else
-    add_metric "${metric}" 0 "${help}"
-    add_check_result "${WARNING}" "${warning}"
-  fi
-}
-
-print_metrics() {
-  local name
-  add_metric watch_timestamp_seconds "${NOW}" 'When watch.sh last ran.'
-  add_metric watch_success "$((${#MESSAGES[UNKNOWN]} == 0))" 'Whether every check was conclusive.'
-  for name in "${METRIC_NAMES[@]}"; do printf '%s\n' "${SAMPLES_OF["${name}"]}"; done
-}
-
-# Prints the results, worst first, and exits with the worst status.
-print_status_line() {
-  local status worst='' summary=''
-  local -a names=(OK WARNING CRITICAL UNKNOWN)
-  for status in "${CRITICAL}" "${UNKNOWN}" "${WARNING}" "${OK}"; do
-    if [[ -n "${MESSAGES[status]}" ]]; then
-      worst="${worst:-${status}}"
-      summary+="${MESSAGES[status]}"
-    fi
-  done
-  summary="${summary//|/?}" # a pipe would start the performance data
-  echo "${names[worst]}: ${summary%; } |${PERFORMANCE_DATA}"
-  exit "${worst}"
-}
-
-# Prints a number with its noun, such as "1 day" or "3 days".
-format_count() {
-  local count="$1" noun="$2"
-  if ((count == 1)); then
-    echo "1 ${noun}"
-  else
-    echo "${count} ${noun}s"
-  fi
-}
-
-# == watch/host.sh
-# The checks of watch.sh on the local host: bundle, certificates, backups, recoveries and service configuration.
-
-# Finds out which host this is, sets HOST, and changes to its data directory. The host is recognized by its etcd user
-# name, "host-" plus its ID, in the Control Plane's generated.config.json.
-enter_own_data_dir() {
-  local row host data_dir config
-  for row in "${ENDPOINTS[@]}"; do
-    read -r host _ _ _ _ _ _ data_dir <<<"${row}"
-    if [[ ! -r "${data_dir}/generated.config.json" ]]; then continue; fi
-    read -rd '' config <"${data_dir}/generated.config.json"
-    if [[ "${config}" == *"\"host-${host}\""* ]] && cd -- "${data_dir}"; then
-      HOST="${host}"
-      return
-    fi
-  done
-  exit_unknown "cannot read a data directory of cluster ${CLUSTER}. Run this as root on one of its servers"
-}
-
-# Adds a metric with the digest of this script's bundle, so that Prometheus can compare the servers' bundles. An unknown
-# digest causes no warning, because this script may have been copied out of the bundle to serve as a Nagios plugin.
-export_bundle_digest() {
-  local digest
-  digest=$(get_bundle_digest) || digest='unknown'
-  add_metric bundle_info 1 'The bundle that the monitoring and backup scripts on this host came from.' \
-    "digest=\"${digest:0:12}\""
-}
-
-# Prints the earliest expiry of the given certificates, in epoch seconds. If a certificate is unreadable, prints that
-# file's path instead, and fails.
-get_earliest_expiry() {
-  local file not_after month day clock year timestamp expiry earliest=''
-  local -A months=([Jan]=1 [Feb]=2 [Mar]=3 [Apr]=4 [May]=5 [Jun]=6 [Jul]=7 [Aug]=8 [Sep]=9 [Oct]=10 [Nov]=11 [Dec]=12)
-  for file in "$@"; do
-    if ! not_after=$(call_openssl x509 -noout -enddate -in "${file}" 2>/dev/null); then
-      printf '%s\n' "${file}"
-      return 1
-    fi
-    # Convert the time to ISO 8601, because the date command of uutils (Rust coreutils) cannot read openssl's format.
-    read -r month day clock year _ <<<"${not_after#notAfter=}"
-    printf -v timestamp '%s-%02d-%02dT%sZ' "${year}" "${months["${month}"]}" "${day#0}" "${clock}"
-    expiry=$(date -u -d "${timestamp}" +%s) || return
-    if [[ -z "${earliest}" ]] || ((expiry < earliest)); then
-      earliest="${expiry}"
-    fi
-  done
-  echo "${earliest}"
-}
-
-# Checks when the given certificate files expire. The result is a warning within 30 days, and critical within 7.
-check_certificate_expiry() {
-  local kind="$1" metric="$2" expiry days remaining
-  shift 2
-  if ! expiry=$(get_earliest_expiry "$@"); then
-    add_check_result "${UNKNOWN}" "could not read an ${kind} certificate${expiry:+ (${expiry})}"
-    return
-  fi
-  days=$(((expiry - NOW) / DAY))
-  add_metric "${metric}_expiry_timestamp_seconds" "${expiry}" "When the first ${kind} certificate on this host expires."
-  PERFORMANCE_DATA+=" ${metric}_days=${days}"
-  if ((expiry <= NOW)); then
-    add_check_result "${CRITICAL}" "an ${kind} certificate has expired"
-  else
-    remaining=$(format_count "${days}" day)
-    add_check_result "$((days < 7 ? CRITICAL : days < 30 ? WARNING : OK))" "an ${kind} certificate expires in ${remaining}"
-  fi
-}
-
-check_etcd_certificates() {
-  check_certificate_expiry etcd certificate certificates/*.crt
-}
-
-# Prints a field of a status file in plan-recovery/, where backups and rehearsals record their last result.
-get_status_field() {
-  local file="plan-recovery/$1" field="$2" key value
-  if [[ ! -r "${file}" ]]; then return 1; fi
-  while read -r key value; do
-    if [[ "${key}" == "${field}" ]]; then
-      printf '%s\n' "${value}"
-      return
-    fi
-  done <"${file}"
-  return 1
-}
-
-# Warns if an event, such as the last backup, is missing or too old. A timestamp in the future also causes a warning,
-# because it would keep looking recent.
-check_event_is_recent() {
-  local subject="$1" metric="$2" timestamp="$3" max_age="$4" age elapsed
-  if [[ ! "${timestamp}" =~ ^[1-9][0-9]*$ ]]; then
-    add_check_result "${WARNING}" "no ${subject} found"
-    return
-  elif ((timestamp > NOW + 300)); then
-    add_check_result "${WARNING}" "the last ${subject} is dated in the future: check the clock"
-    return
-  fi
-  age=$((NOW - timestamp))
-  if ((age < 2 * DAY)); then
-    elapsed=$(format_count "$((age / HOUR))" hour)
-  else
-    elapsed="$((age / DAY)) days"
-  fi
-  add_metric "${metric}_timestamp_seconds" "${timestamp}" "Time of the last ${subject} on this host."
-  PERFORMANCE_DATA+=" ${metric}_age=${age}s"
-  add_check_result "$((age >= max_age ? WARNING : OK))" "last ${subject} ${elapsed} ago"
-}
-
-# Warns if this host's last backup is missing, incomplete or too old.
-check_backup() {
-  local file candidate timestamp='' completeness='no' problem='the last backup is incomplete: see plan-recovery/log'
-  if ! is_file_system_responding plan-recovery/snapshots; then
-    add_check_result "${UNKNOWN}" "the file system of ${PWD}/plan-recovery/snapshots does not respond"
-    return
-  elif file=$(get_status_field backup file); then
-    if [[ -f "${file}" ]]; then
-      timestamp=$(get_status_field backup time)
-    fi
-    completeness=$(get_status_field backup complete)
-  else
-    # Without a status file, look for the plain etcd snapshots that earlier releases of plan saved as backups.
-    for candidate in plan-recovery/snapshots/*.db; do
-      if [[ "${candidate}" -nt "${file}" ]]; then
-        file="${candidate}"
-      fi
-    done
-    timestamp=$(get_modification_time "${file}" 2>/dev/null)
-    problem="a bare etcd snapshot cannot restore a new machine: run set-up.sh --apply on ${HOST}"
-  fi
-  if [[ -n "${file}" ]]; then
-    add_boolean_metric backup_complete "${completeness}" yes 'Whether the last backup holds everything that a restore needs.' \
-      "${problem}"
-  fi
-  check_event_is_recent backup snapshot "${timestamp}" "${BACKUP_MAX_AGE}"
-}
-
-# Checks the age of the last off-host copy of the backup. The time comes from plan-recovery/off-host-copy. If other
-# backup software makes the copies, that software can write the file.
-check_off_host_copy() {
-  local timestamp
-  if timestamp=$(get_status_field off-host-copy time); then
-    check_event_is_recent 'off-host copy' off_host_copy "${timestamp}" "${BACKUP_MAX_AGE}"
-  else
-    add_check_result "${WARNING}" 'no off-host copy found, so losing every server loses everything'
-  fi
-}
-
-# Prints DATABASE:NODE for each database node that a recovery on this host still holds (blocks from promotion).
-list_blocked_promotions() {
-  local file
-  for file in plan-recovery/holds/*:*; do
-    if [[ -e "${file}" && "${file}" != *.new ]]; then printf '%s\n' "${file##*/}"; fi
-  done
-}
-
-check_blocked_promotions() {
-  local listing
-  local -a holds
-  listing=$(list_blocked_promotions)
-  mapfile -t holds < <(printf '%s' "${listing}")
-  add_metric promotion_holds "${#holds[@]}" 'Number of database nodes that a recovery on this host keeps read-only.'
-  if ((${#holds[@]} > 0)); then
-    add_check_result "${CRITICAL}" "a recovery keeps database nodes read-only (${holds[*]}): run sudo bash recover.sh on ${HOST}"
-  fi
-}
-
-# Warns about an unfinished recovery, because some servers may not have rejoined the cluster yet. Those servers may
-# still have their old etcd data, and only the start guard keeps them from starting with it.
-check_for_unfinished_recovery() {
-  local directory state unfinished=0
-  if ! directory=$(get_current_recovery_dir plan-recovery) || ! state=$(get_recovery_state "${directory:-/nonexistent}"); then
-    add_check_result "${UNKNOWN}" 'could not read whether a recovery is unfinished'
-    return
-  fi
-  if is_one_of "${state}" begun restored started cleared rolling-back; then
-    unfinished=1
-    add_check_result "${WARNING}" "recovery ${directory##*/} is unfinished (${state}): run bash recover.sh --status on ${HOST}"
-  fi
-  add_metric recovery_unfinished "${unfinished}" 'Whether a recovery or its rollback is unfinished on this host.'
-}
-
-# Prints DATABASE:NODE for each new node that the scripts on this host have not opened to clients yet.
-list_closed_nodes() {
-  local file node
-  for file in plan-recovery/closed/*; do
-    if [[ ! -r "${file}" ]]; then continue; fi
-    while read -r node; do echo "${file##*/}:${node}"; done <"${file}"
-  done
-}
-
-check_nodes_closed_to_clients() {
-  local listing
-  local -a nodes
-  listing=$(list_closed_nodes)
-  mapfile -t nodes < <(printf '%s' "${listing}")
-  add_metric closed_nodes "${#nodes[@]}" 'Number of new database nodes that a recovery on this host keeps closed to clients.'
-  if ((${#nodes[@]} > 0)); then
-    add_check_result "${WARNING}" "new database nodes are closed to clients (${nodes[*]}): unless a recovery script is running, run bash recover.sh on ${HOST}"
-  fi
-}
-
-# Warns if the last rehearsal on this host has failed, or if there has been none for 14 days.
-check_rehearsal() {
-  local timestamp result
-  timestamp=$(get_status_field rehearsal time)
-  check_event_is_recent rehearsal rehearsal "${timestamp}" "$((14 * DAY))"
-  if [[ -z "${timestamp}" ]]; then return 0; fi
-  result=$(get_status_field rehearsal result)
-  add_boolean_metric rehearsal_success "${result}" passed 'Whether the last rehearsal on this host passed.' 'the last rehearsal failed'
-  if [[ "${result}" == 'passed' ]]; then
-    PERFORMANCE_DATA+=' rehearsal_passed=1'
-  else
-    PERFORMANCE_DATA+=' rehearsal_passed=0'
-  fi
-}
-
-# Warns if the stack file has a placement constraint for a Swarm node that no longer exists. Deploying that file would
-# stop the Control Plane of the replaced host, which can cost the cluster its quorum.
-check_stack_node_constraints() {
-  local stack_file="$1" pins nodes swarm_info id fix='correct it'
-  local -a stale=()
-  if [[ ! -f "${stack_file}" ]]; then return 0; fi # usually only one manager has it
-  if ! stack_file=$(realpath -s -- "${stack_file}") || ! pins=$(list_pinned_node_ids "${stack_file}"); then
-    add_check_result "${UNKNOWN}" 'could not read the stack file'
-    return
-  fi
-  if ! nodes=$(with_timeout 3 'docker' node ls --quiet 2>/dev/null); then
-    # A worker cannot list nodes, and cannot deploy a stack either.
-    swarm_info=$(with_timeout 3 'docker' 'info' --format '{{json .}}' 2>/dev/null)
-    if [[ "${swarm_info}" != *'"LocalNodeState":"active"'* || "${swarm_info}" != *'"ControlAvailable":false'* ]]; then
-      add_check_result "${UNKNOWN}" "could not list the Swarm nodes to check ${stack_file}"
-    fi
-    return
-  fi
-  for id in ${pins}; do
-    if ! is_listed "${id}" "${nodes}"; then stale+=("${id}"); fi
-  done
-  add_metric stack_stale_nodes "${#stale[@]}" 'Number of node IDs in the stack file that are not in the Swarm.'
-  if ((${#stale[@]} > 0)); then
-    if [[ -f "${stack_file}.corrected" ]]; then fix="replace it with ${stack_file}.corrected"; fi
-    add_check_result "${WARNING}" "${stack_file} pins services to Swarm nodes that no longer exist (${stale[*]}): ${fix} before the next deploy"
-  fi
-}
-
-# Prints the Swarm node IDs in the node.id constraints of a stack file.
-list_pinned_node_ids() {
-  local stack_file="$1"
-  sed -E 's/(^|[[:space:]])#.*//' -- "${stack_file}" | { grep -oE 'node\.id *== *[[:alnum:]-]+' || has_exit_status 1; } \
-    | sed 's/.*[= ]//' | sort -u
-}
-
-# == watch/etcd.sh
-# The etcd checks of watch.sh.
-
-# Sends an HTTP request to an etcd member. It uses only the client certificate and no login, so it works without quorum.
-fetch_from_member() {
-  http_request 2 --cacert certificates/ca.crt --cert certificates/etcd-user.crt --key certificates/etcd-user.key \
-    --http1.1 "$@"
-} 3>/dev/null
-
-# Prints healthy, no-leader, down (no TLS handshake) or unknown.
-probe_health() {
-  local url="$1" response
-  response=$(fetch_from_member -w ' %{time_appconnect}' "${url}/health?exclude=NOSPACE&exclude=CORRUPT")
-  case "${response}" in
-    '{"health":"true"'*) echo healthy ;;
-    *'"reason":"RAFT NO LEADER"'*) echo no-leader ;;
-    ' 0.000000') echo down ;;
-    *) echo unknown ;;
-  esac
-}
-
-# Prints a line HOST HEALTH CLIENT_URL PEER_URL for each address of each server. Each member is probed directly, because
-# the other members still report it as active for minutes after it has lost power.
-probe_all_members() { query_each_in_parallel "${!ENDPOINTS[*]}" probe_endpoint; }
-
-# Probes the etcd member at one entry of ENDPOINTS, and prints HOST HEALTH CLIENT_URL PEER_URL.
-probe_endpoint() {
-  local index="$1"
-  local host mode client_url peer_url state
-  read -r host mode _ _ _ client_url peer_url _ <<<"${ENDPOINTS[index]}"
-  if [[ "${mode}" == 'client' ]]; then return 0; fi
-  state=$(probe_health "${client_url}") && echo "${host} ${state} ${client_url} ${peer_url}"
-}
-
-# Probes the etcd members, and sets HEALTH, VOTERS, UNKNOWN_MEMBERS and HEALTHY_URL (a healthy member's client URL).
-# Prefers the member list of this host's etcd, if healthy: in a split brain, the others may belong to another cluster.
-# Sets LOCAL_CLUSTER_ID only if the list has come from this host's etcd.
-load_etcd_member_health() {
-  local results host state client_url peer_url response members
-  local -a local_peers=() healthy_peers=() other_peers=()
-  local -A rank=([down]=0 [unknown]=1 ['no-leader']=2 [healthy]=3)
-  results=$(probe_all_members)
-  while read -r host state client_url peer_url; do
-    if ((${rank["${state}"]} >= ${rank["${HEALTH["${host}"]:-down}"]})); then
-      HEALTH["${host}"]="${state}"
-    fi
-    if [[ "${state}" == 'healthy' && "${host}" == "${HOST}" ]]; then
-      local_peers+=("${peer_url}")
-      HEALTHY_URL="${client_url}"
-    elif [[ "${state}" == 'healthy' ]]; then
-      healthy_peers+=("${peer_url}")
-      HEALTHY_URL="${HEALTHY_URL:-${client_url}}"
-    else
-      other_peers+=("${peer_url}")
-    fi
-  done <<<"${results}"
-  for peer_url in "${local_peers[@]}" "${healthy_peers[@]}" "${other_peers[@]}"; do
-    response=$(fetch_from_member --include "${peer_url}/members") || continue
-    members="${response##*$'\r\n'}" # the body follows the last header
-    if [[ "${members}" != '[{'*'}]' ]]; then continue; fi
-    if is_one_of "${peer_url}" "${local_peers[@]}" && [[ "${response,,}" =~ x-etcd-cluster-id:\ ([0-9a-f]+) ]]; then
-      LOCAL_CLUSTER_ID="${BASH_REMATCH[1]}"
-    fi
-    load_member_list "${members}"
-    return
-  done
-}
-
-# Sets VOTERS and UNKNOWN_MEMBERS from etcd's member list, a JSON array of flat objects. Also probes the health of each
-# member that is not in the inventory, because its vote counts too.
-load_member_list() {
-  local list="$1" member name
-  local -a members
-  IFS='}' read -ra members <<<"${list%]}"
-  for member in "${members[@]}"; do
-    name='(unstarted)'
-    if [[ "${member}" =~ \"name\":\"([^\"]+)\" ]]; then
-      name="${BASH_REMATCH[1]}"
-    fi
-    if [[ "${member}" != *'"isLearner":true'* ]]; then
-      VOTERS+=("${name}")
-    fi
-    if [[ -z "${HEALTH["${name}"]:-}" ]]; then
-      UNKNOWN_MEMBERS+=("${name}")
-      if [[ "${member}" =~ \"clientURLs\":\[\"(https://[^\"]+)\" ]]; then
-        HEALTH["${name}"]=$(probe_health "${BASH_REMATCH[1]}")
-      fi
-    fi
-  done
-}
-
-# Prints 1 if etcd has a leader, 0 if it has none, or unknown.
-probe_has_leader() {
-  local quorum="$1" state row host mode peer_url
-  local -A states=() running=()
-  for state in "${HEALTH[@]}"; do
-    states["${state}"]='yes'
-  done
-  if [[ -n "${states[healthy]:-}" ]]; then
-    echo 1
-  elif [[ -n "${states['no-leader']:-}" ]]; then
-    echo 0
-  elif [[ -n "${states[unknown]:-}" ]] || ((${#VOTERS[@]} == 0)); then
-    echo unknown
-  else
-    # No client port answers, so count the members that answer on their peer port. A member that has restarted without a
-    # leader answers only there. If fewer than a quorum answer, there can be no leader.
-    for row in "${ENDPOINTS[@]}"; do
-      read -r host mode _ _ _ _ peer_url _ <<<"${row}"
-      if [[ "${mode}" == 'server' ]] && fetch_from_member "${peer_url}/members" >/dev/null; then
-        running["${host}"]='yes'
-      fi
-    done
-    if ((${#running[@]} < quorum)); then echo 0; else echo unknown; fi
-  fi
-}
-
-check_quorum() {
-  local voters="${#VOTERS[@]}" quorum leader name healthy=0 tolerated
-  quorum=$((voters / 2 + 1))
-  leader=$(probe_has_leader "${quorum}")
-  if [[ "${leader}" != 'unknown' ]]; then
-    add_metric etcd_has_leader "${leader}" 'Whether etcd has a leader.'
-  fi
-  if ((voters > 0)); then
-    add_metric etcd_voters "${voters}" 'Number of voting members.'
-    add_metric etcd_voters_needed "${quorum}" 'Number of voting members required for quorum.'
-    PERFORMANCE_DATA+=" voters=${voters} needed=${quorum}"
-  fi
-  if [[ "${leader}" == 0 ]]; then
-    add_check_result "${CRITICAL}" 'etcd has no leader: run triage.sh'
-    return
-  elif [[ "${leader}" == 'unknown' ]] || ((voters == 0)); then
-    add_check_result "${UNKNOWN}" 'could not determine the state of etcd: run triage.sh'
-    return
-  fi
-  for name in "${VOTERS[@]}"; do
-    if [[ "${HEALTH["${name}"]:-}" == 'healthy' ]]; then
-      healthy=$((healthy + 1))
-    fi
-  done
-  tolerated=$((healthy > quorum ? healthy - quorum : 0))
-  add_metric etcd_losses_tolerated "${tolerated}" 'Number of further member failures that quorum would survive.'
-  PERFORMANCE_DATA+=" tolerated=${tolerated}"
-  if ((tolerated > 0)); then
-    add_check_result "${OK}" "${healthy} of ${voters} voters healthy"
-  else
-    add_check_result "${WARNING}" "${healthy} of ${voters} voters healthy, one more failure would lose quorum"
-  fi
-}
-
-# Warns about etcd members that the inventory does not list as servers.
-check_membership() {
-  if ((${#VOTERS[@]} == 0)); then return 0; fi # check_quorum has already reported the failure
-  add_metric etcd_unknown_members "${#UNKNOWN_MEMBERS[@]}" 'Number of members that are not servers in this bundle.'
-  if ((${#UNKNOWN_MEMBERS[@]} > 0)); then
-    add_check_result "${WARNING}" "etcd members unknown to this bundle (${UNKNOWN_MEMBERS[*]}): update the inventory and recompile"
-  fi
-}
-
-# Exports the local member's cluster ID and voting members, so that Prometheus can detect a split brain by comparing the
-# servers. This script cannot compare them itself, because the two clusters may be cut off from each other.
-# The ID alone is not enough, because it can survive --force-new-cluster or a manual snapshot restore. A leader election
-# changes neither value. A member without a leader exports nothing, because it accepts no writes.
-export_cluster_identity() {
-  local IFS=','
-  if [[ "${HEALTH["${HOST}"]:-}" != 'healthy' ]]; then return 0; fi
-  if [[ -n "${LOCAL_CLUSTER_ID}" ]]; then
-    add_metric etcd_cluster_info 1 'The cluster of the local etcd member, while that member has a leader.' \
-      "etcd_cluster_id=\"${LOCAL_CLUSTER_ID}\",voters=\"${VOTERS[*]}\""
-  else
-    add_check_result "${UNKNOWN}" 'could not read the cluster ID of the local etcd member'
-  fi
-}
-
-# Checks etcd's alarms and quota. During an alarm, etcd rejects writes but keeps its leader, so the quorum check would
-# not notice.
-check_etcd_alarms_and_quota() {
-  local response alarm_help='Whether etcd has raised an alarm.' size quota percent
-  if [[ -z "${HEALTHY_URL}" ]]; then return 0; fi # check_quorum has already reported the failure
-  response=$(fetch_from_member "${HEALTHY_URL}/health?serializable=true")
-  if [[ "${response}" =~ \"reason\":\"ALARM\ ([A-Z]+) ]]; then
-    add_check_result "${CRITICAL}" "etcd has raised the ${BASH_REMATCH[1]} alarm and rejects writes"
-    add_metric etcd_alarm_active 1 "${alarm_help}"
-  elif [[ "${response}" == '{"health":"true"'* ]]; then
-    add_metric etcd_alarm_active 0 "${alarm_help}"
-  else
-    add_check_result "${UNKNOWN}" 'could not read the etcd alarms'
-  fi
-
-  response=$(fetch_from_member "${HEALTHY_URL}/metrics" | awk '
-    $1 == "etcd_mvcc_db_total_size_in_bytes" { size = $2 }
-    $1 == "etcd_server_quota_backend_bytes" { quota = $2 }
-    END { if (size > 0 && quota > 0) printf "%.0f %.0f", size, quota }')
-  if [[ -z "${response}" ]]; then
-    add_check_result "${UNKNOWN}" 'could not read the etcd quota'
-    return
-  fi
-  read -r size quota <<<"${response}"
-  percent=$((size * 100 / quota))
-  add_metric etcd_database_bytes "${size}" 'Size of the etcd database.'
-  add_metric etcd_quota_bytes "${quota}" 'Size at which etcd stops accepting writes.'
-  PERFORMANCE_DATA+=" quota_used=${percent}%"
-  if ((percent >= 80)); then
-    add_check_result "${WARNING}" "etcd uses ${percent}% of its quota: defragment it"
-  fi
-}
-
-# ==== 19. Backup ======================================================================================================
-# Before an incident: takes backups of the Control Plane's state, copies them off the host, and rehearses a recovery.
-
-# == bundle-digest.sh
-# Tells which bundle the backup and monitoring scripts came from. This also works for the copies that the timers run.
-
-# Prints the bundle's digest, which is the SHA-256 of its SHA256SUMS. The digest is the same on every host, and also
-# appears at the end of REVIEW.html. Fails if the backup, rehearsal or monitoring script does not match SHA256SUMS,
-# because an edited or partly replaced set of scripts belongs to no bundle.
-get_bundle_digest() {
-  local bundle="${SELF%/*}/.."
-  local checksums line
-  checksums=$(cd -- "${bundle}" && sha256sum SHA256SUMS before/{backup,rehearse,watch}.sh 2>/dev/null) || return
-  while read -r line; do
-    if [[ "${line}" == *'  before/'* && "$(<"${bundle}/SHA256SUMS")" != *"${line}"* ]]; then return 1; fi
-  done <<<"${checksums}"
-  echo "${checksums%% *}"
-}
-
-# ==== 5. State ========================================================================================================
-# What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
-# own directory, $RUN_DIR. The restore plan there says what to do, and the record of steps says what has been done.
-#
-# Sets: RECORDED
-# State in $RUN_DIR: before, id, steps, undone
-
-# == progress.sh
-# Works out how far a recovery has come on this host, from its record of finished steps.
-# Two facts count even if the record lacks them: the original data has been set aside, and the start guard is open. A
-# power cut can come between a change and its line in the record, and the record may have been deleted by accident.
-
-# Prints the state of the recovery in a directory. That is its stage (see get_recovery_stage), or one of these:
-#   quorum-intact   the recovery only replaces hosts of a cluster that has kept its quorum, so nothing was restored
-#   superseded      a later recovery has begun
-#   rolling-back    a rollback has begun
-#   rolled-back     the rollback has finished
-get_recovery_state() {
-  local RUN_DIR="$1"
-  local -A RECORDED
-  load_step_record || return
-  if [[ -n "${RECORDED['quorum-intact']:-}" ]]; then
-    echo quorum-intact
-  elif [[ -n "${RECORDED[superseded]:-}" ]]; then
-    echo superseded
-  elif [[ -n "${RECORDED[undo]:-}" || "${RUN_DIR##*/}" == *.undone* ]]; then
-    echo rolled-back
-  elif [[ -e "${RUN_DIR}/undone" ]]; then
-    echo rolling-back
-  else
-    get_recovery_stage "${RUN_DIR}"
-  fi
-}
-
-# Prints the furthest stage that the recovery in a directory has reached, even if it was rolled back or superseded.
-#   on the recovery host   none, begun, restored, started (the restored cluster may have accepted writes), finished
-#   on any other host      none, begun, cleared (the host has set its old etcd data aside), rejoined
-get_recovery_stage() {
-  local RUN_DIR="$1"
-  local -A RECORDED
-  load_step_record || return
-  if [[ -n "${RECORDED[verify]:-}" ]]; then
-    echo finished
-  elif [[ -n "${RECORDED[started]:-}${RECORDED[start]:-}" ]] || has_allowed_restored_etcd_start "${RUN_DIR}"; then
-    echo started
-  elif [[ -n "${RECORDED[reattach]:-}${RECORDED[join]:-}" ]] \
-    || [[ -n "${RECORDED['client-clear']:-}${RECORDED['client-restart']:-}" ]]; then
-    echo rejoined
-  elif [[ -n "${RECORDED[cleared]:-}" ]]; then
-    echo cleared
-  elif [[ -n "${RECORDED[restore]:-}${RECORDED[rewrite]:-}" || -e "${RUN_DIR}/before/etcd" ]]; then
-    echo restored
-  elif [[ -n "${RECORDED[prepare]:-}" ]] || has_any_file "${RUN_DIR}"/{id,before}; then
-    echo begun
-  else
-    echo none
-  fi
-}
-
-# Succeeds if this is the recovery host, and phase 4 has allowed its Control Plane to start. Two things must exist:
-#   joined/RECOVERY_ID   the directory that the start guard requires. Phase 4 creates it, but so does a rejoining host
-#   source               a file that only the recovery host has
-has_allowed_restored_etcd_start() {
-  local directory="$1"
-  [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
-}
-
-# Prints the directory of the latest recovery under plan-recovery/, whichever bundle began it, or nothing. Recoveries
-# are compared by modification time, because their numbers restart at 1 on a rebuilt recovery host.
-get_current_recovery_dir() {
-  local parent="$1"
-  local RUN_DIR current=''
-  local -A RECORDED
-  for RUN_DIR in "${parent}"/*-[0-9]*; do # avoids snapshots/, which may be a network mount that hangs
-    if [[ ! -e "${RUN_DIR}/id" ]]; then continue; fi
-    load_step_record || return
-    if [[ -n "${RECORDED[superseded]:-}" ]]; then continue; fi
-    if [[ -z "${current}" || "${RUN_DIR}/id" -nt "${current}/id" ]]; then current="${RUN_DIR}"; fi
-  done
-  printf '%s\n' "${current}"
-}
-
-# == steps.sh
-# The record of finished steps: the file `steps` in a recovery's directory. It lets an interrupted script continue.
-# Each line is `STEP TIME [RESULT]`, or `STEP forgotten` if the step has to run again. A later line replaces an earlier
-# one. A script that finishes is recorded under the name of its job, such as `restore`.
-
-# Reads the record in RUN_DIR into RECORDED, which maps each step to `TIME [RESULT]`. The caller declares that array.
-load_step_record() {
-  local name='' entry
-  RECORDED=()
-  load_steps_of_earlier_release || return
-  if [[ ! -e "${RUN_DIR}/steps" ]]; then return 0; fi
-  # bash takes a read error for the end of the file, so cat has to tell the two apart.
-  if ! read -r _ 2>/dev/null <"${RUN_DIR}/steps"; then cat -- "${RUN_DIR}/steps" >/dev/null || return; fi
-  while read -r name entry || [[ -n "${name}" ]]; do
-    case "${entry}" in
-      '') ;; # a power cut has torn this line
-      [0-9]*) RECORDED["${name}"]="${entry}" ;;
-      *) RECORDED["${name}"]='' ;;
-    esac
-  done <"${RUN_DIR}/steps"
-}
-
-# Earlier releases left one file for each step, such as 05-remove-host-2-on-host-1.sh.done. Adds those steps to RECORDED.
-load_steps_of_earlier_release() {
-  local file name
-  local -A new_name_of=([clear]='client-clear' [restart]='client-restart' ['start-clients']='clients'
-    [returned]='reattach' [closed]='verify')
-  for file in "${RUN_DIR}"/{*.sh.done,started,cleared,joining,returned,closed,superseded,quorum-intact} \
-    "${RUN_DIR}"/{new-machine,new-node,deploying,from-backup}; do
-    if [[ ! -e "${file}" ]]; then continue; fi
-    name="${file##*/}"
-    if [[ "${name}" =~ ^([0-9]+-)?(.+)-on-"${HOST:-}"\.sh\.done$ ]]; then name="${BASH_REMATCH[2]}"; fi
-    RECORDED["${new_name_of["${name}"]:-${name}}"]=$(get_modification_time "${file}") || return
-  done
-}
-
-# ==== 7. Archives =====================================================================================================
-# Opens and verifies backups, which may be encrypted, compressed or on a share that hangs. A backup is used only once
-# it is known to be complete and to belong to this cluster.
-
-# == share.sh
-# Detects a network share that hangs. Backups may be on such a share, and the outage may have taken it down too.
-
-# Fails if the file system of a path does not answer within 3 s. Check this before using a path on a share, where an
-# access could block forever. The path need not exist. The test reads the file system's statistics, because those are
-# never cached.
-is_file_system_responding() {
-  local path="$1"
-  local status=0 timed_out=124
-  with_timeout 3 stat -f -- "${path}" || status="$?"
-  ((status != timed_out))
-} >/dev/null 2>&1
-
-# ==== 24. Monitoring ==================================================================================================
-
-# == watch/exposure.sh
-# Reports how many host failures would cost quorum, stop a database's writes or destroy its last copy. The numbers come
-# from a file that the last rehearsal has written.
-
-check_host_failure_tolerance() {
-  local kind name read_only last_copy off_host age
-  if [[ ! -r plan-recovery/exposure ]]; then return 0; fi # check_rehearsal warns if no rehearsal has run
-  while read -r kind name read_only last_copy off_host age; do
-    if [[ "${kind}" == 'database' ]]; then
-      check_database_failure_tolerance "${name}" "${read_only}" "${last_copy}" "${off_host}" "${age}"
-    else
-      add_metric losses_to_lose_quorum "${read_only}" 'Fewest hosts whose loss ends the quorum.' "quorum=\"${name,,}\""
-    fi
-  done <plan-recovery/exposure
-}
-
-check_database_failure_tolerance() {
-  local database="$1" read_only="$2" last_copy="$3" off_host="$4" age="$5"
-  local label="database=\"${database}\"" help='Whether the database has a pgBackRest repository outside its own hosts.'
-  add_metric database_losses_to_read_only "${read_only}" 'Fewest hosts whose loss stops all writes.' "${label}"
-  add_metric database_losses_to_last_copy "${last_copy}" 'Fewest hosts whose loss takes every instance.' "${label}"
-  if [[ "${off_host}" == 'no' ]]; then
-    add_metric database_off_host_repository 0 "${help}" "${label}"
-    if ((last_copy <= 1)); then add_check_result "${WARNING}" "database ${database} has only one copy of its data and no off-host repository"; fi
-    return
-  elif [[ "${off_host}" == 'yes' ]]; then
-    add_metric database_off_host_repository 1 "${help}" "${label}"
-  fi
-  if [[ "${age}" =~ ^[0-9]+$ ]]; then
-    add_metric database_backup_age_seconds "${age}" 'Age of the newest backup, at the last rehearsal.' "${label}"
-  fi
-  if [[ "${off_host}" == 'yes' ]] && { [[ ! "${age}" =~ ^[0-9]+$ ]] || ((age > 8 * DAY)); }; then
-    add_check_result "${WARNING}" "the last rehearsal found no backup of database ${database} from the 8 days before it"
-  fi
-}
-
-# Warns about each database that could not get a lost node back as a new copy. Reads two counts that the last rehearsal
-# has saved for each database: `blocking` problems prevent a copy, and `all` also includes those that only might.
-check_node_rebuild_blockers() {
-  local database blocking all
-  if [[ ! -r plan-recovery/obstacles ]]; then return 0; fi
-  while read -r database blocking all; do
-    add_metric database_rebuild_obstacles "${blocking}" 'What keeps a lost node from being rebuilt.' "database=\"${database}\""
-    add_metric database_rebuild_risks "$((all - blocking))" 'What may make a rebuild fail.' "database=\"${database}\""
-    if ((blocking > 0)); then
-      add_check_result "${WARNING}" "a lost node of database ${database} could not be rebuilt: the output of the rehearsal says why"
-    fi
-  done <plan-recovery/obstacles
-}
-
-# #### Helpers #########################################################################################################
+# #### Core ############################################################################################################
 
 # ==== 1. Base =========================================================================================================
 # Messages, options, waits, tools and files. Nothing here knows about a cluster.
 # An error says what failed and what to do next. Every wait has a limit. Data is renamed, never deleted.
+
+# == time.sh
+# Every wait has a time limit, which --wait-factor multiplies for a slow disk or network. Callers pass the normal number
+# of seconds, and the functions in this file multiply it by WAIT_FACTOR.
+
+# Terminates the latest job's whole process group, because older releases of uutils' timeout leave their program running.
+# Trusted: it signals only processes that this script has started.
+stop_latest_job_and_exit() {
+  kill -- "$!" "-$!" 2>/dev/null || true
+  exit 130
+}
+
+# #### Read-only #######################################################################################################
+
+# ==== 1. Base =========================================================================================================
 
 # == data-directory.sh
 
@@ -1107,8 +378,6 @@ read_process_status() {
 } 2>/dev/null
 
 # == time.sh
-# Every wait has a time limit, which --wait-factor multiplies for a slow disk or network. Callers pass the normal number
-# of seconds, and the functions in this file multiply it by WAIT_FACTOR.
 
 # Runs a program with a time limit in seconds, such as 1.3, and returns 124 if the limit is reached. No other function
 # calls `timeout`. The program gets its own process group, so it survives the SIGHUP of a dropped SSH session. It runs
@@ -1120,9 +389,8 @@ with_timeout() {
   tenths=$((10#${seconds/./} * ${WAIT_FACTOR:-1}))
   read -r started _ </proc/uptime
   timeout -k 3 "$((tenths / 10)).$((tenths % 10))" "${@:2}" <&0 &
-  # The exit trap does not stop a subshell's background jobs, so forward signals to the program here. Signal its whole
-  # process group, because older releases of uutils' timeout would leave the program running.
-  if ((BASHPID != $$)); then trap 'kill -- "$!" "-$!" 2>/dev/null || true; exit 130' INT TERM; fi
+  # The exit trap does not stop a subshell's background jobs, so forward signals to the program here.
+  if ((BASHPID != $$)); then trap stop_latest_job_and_exit INT TERM; fi
   wait "$!" || status=$?
   # Some versions of `timeout` report a timeout as 125 or 137. Those have other causes too, so check the elapsed time.
   if ((status == 125 || status == 137)); then
@@ -1137,6 +405,746 @@ with_timeout() {
 die_timed_out() {
   local problem="$1" fix="$2"
   die 75 "${problem}" "${fix}. To wait longer, add --wait-factor $((4 * ${WAIT_FACTOR:-1}))"
+}
+
+# ==== 5. State ========================================================================================================
+# What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
+# own directory, $RUN_DIR. The restore plan there says what to do, and the record of steps says what has been done.
+#
+# Sets: RECORDED
+# State in $RUN_DIR: before, id, steps, undone
+
+# == progress.sh
+# Works out how far a recovery has come on this host, from its record of finished steps.
+# Two facts count even if the record lacks them: the original data has been set aside, and the start guard is open. A
+# power cut can come between a change and its line in the record, and the record may have been deleted by accident.
+
+# Prints the state of the recovery in a directory. That is its stage (see get_recovery_stage), or one of these:
+#   quorum-intact   the recovery only replaces hosts of a cluster that has kept its quorum, so nothing was restored
+#   superseded      a later recovery has begun
+#   rolling-back    a rollback has begun
+#   rolled-back     the rollback has finished
+get_recovery_state() {
+  local RUN_DIR="$1"
+  local -A RECORDED
+  load_step_record || return
+  if [[ -n "${RECORDED['quorum-intact']:-}" ]]; then
+    echo quorum-intact
+  elif [[ -n "${RECORDED[superseded]:-}" ]]; then
+    echo superseded
+  elif [[ -n "${RECORDED[undo]:-}" || "${RUN_DIR##*/}" == *.undone* ]]; then
+    echo rolled-back
+  elif [[ -e "${RUN_DIR}/undone" ]]; then
+    echo rolling-back
+  else
+    get_recovery_stage "${RUN_DIR}"
+  fi
+}
+
+# Prints the furthest stage that the recovery in a directory has reached, even if it was rolled back or superseded.
+#   on the recovery host   none, begun, restored, started (the restored cluster may have accepted writes), finished
+#   on any other host      none, begun, cleared (the host has set its old etcd data aside), rejoined
+get_recovery_stage() {
+  local RUN_DIR="$1"
+  local -A RECORDED
+  load_step_record || return
+  if [[ -n "${RECORDED[verify]:-}" ]]; then
+    echo finished
+  elif [[ -n "${RECORDED[started]:-}${RECORDED[start]:-}" ]] || has_allowed_restored_etcd_start "${RUN_DIR}"; then
+    echo started
+  elif [[ -n "${RECORDED[reattach]:-}${RECORDED[join]:-}" ]] \
+    || [[ -n "${RECORDED['client-clear']:-}${RECORDED['client-restart']:-}" ]]; then
+    echo rejoined
+  elif [[ -n "${RECORDED[cleared]:-}" ]]; then
+    echo cleared
+  elif [[ -n "${RECORDED[restore]:-}${RECORDED[rewrite]:-}" || -e "${RUN_DIR}/before/etcd" ]]; then
+    echo restored
+  elif [[ -n "${RECORDED[prepare]:-}" ]] || has_any_file "${RUN_DIR}"/{id,before}; then
+    echo begun
+  else
+    echo none
+  fi
+}
+
+# Succeeds if this is the recovery host, and phase 4 has allowed its Control Plane to start. Two things must exist:
+#   joined/RECOVERY_ID   the directory that the start guard requires. Phase 4 creates it, but so does a rejoining host
+#   source               a file that only the recovery host has
+has_allowed_restored_etcd_start() {
+  local directory="$1"
+  [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
+}
+
+# Prints the directory of the latest recovery under plan-recovery/, whichever bundle began it, or nothing. Recoveries
+# are compared by modification time, because their numbers restart at 1 on a rebuilt recovery host.
+get_current_recovery_dir() {
+  local parent="$1"
+  local RUN_DIR current=''
+  local -A RECORDED
+  for RUN_DIR in "${parent}"/*-[0-9]*; do # avoids snapshots/, which may be a network mount that hangs
+    if [[ ! -e "${RUN_DIR}/id" ]]; then continue; fi
+    load_step_record || return
+    if [[ -n "${RECORDED[superseded]:-}" ]]; then continue; fi
+    if [[ -z "${current}" || "${RUN_DIR}/id" -nt "${current}/id" ]]; then current="${RUN_DIR}"; fi
+  done
+  printf '%s\n' "${current}"
+}
+
+# == steps.sh
+# The record of finished steps: the file `steps` in a recovery's directory. It lets an interrupted script continue.
+# Each line is `STEP TIME [RESULT]`, or `STEP forgotten` if the step has to run again. A later line replaces an earlier
+# one. A script that finishes is recorded under the name of its job, such as `restore`.
+
+# Reads the record in RUN_DIR into RECORDED, which maps each step to `TIME [RESULT]`. The caller declares that array.
+load_step_record() {
+  local name='' entry
+  RECORDED=()
+  load_steps_of_earlier_release || return
+  if [[ ! -e "${RUN_DIR}/steps" ]]; then return 0; fi
+  # bash takes a read error for the end of the file, so cat has to tell the two apart.
+  if ! read -r _ 2>/dev/null <"${RUN_DIR}/steps"; then cat -- "${RUN_DIR}/steps" >/dev/null || return; fi
+  while read -r name entry || [[ -n "${name}" ]]; do
+    case "${entry}" in
+      '') ;; # a power cut has torn this line
+      [0-9]*) RECORDED["${name}"]="${entry}" ;;
+      *) RECORDED["${name}"]='' ;;
+    esac
+  done <"${RUN_DIR}/steps"
+}
+
+# Earlier releases left one file for each step, such as 05-remove-host-2-on-host-1.sh.done. Adds those steps to RECORDED.
+load_steps_of_earlier_release() {
+  local file name
+  local -A new_name_of=([clear]='client-clear' [restart]='client-restart' ['start-clients']='clients'
+    [returned]='reattach' [closed]='verify')
+  for file in "${RUN_DIR}"/{*.sh.done,started,cleared,joining,returned,closed,superseded,quorum-intact} \
+    "${RUN_DIR}"/{new-machine,new-node,deploying,from-backup}; do
+    if [[ ! -e "${file}" ]]; then continue; fi
+    name="${file##*/}"
+    if [[ "${name}" =~ ^([0-9]+-)?(.+)-on-"${HOST:-}"\.sh\.done$ ]]; then name="${BASH_REMATCH[2]}"; fi
+    RECORDED["${new_name_of["${name}"]:-${name}}"]=$(get_modification_time "${file}") || return
+  done
+}
+
+# ==== 7. Archives =====================================================================================================
+# Opens and verifies backups, which may be encrypted, compressed or on a share that hangs. A backup is used only once
+# it is known to be complete and to belong to this cluster.
+
+# == share.sh
+# Detects a network share that hangs. Backups may be on such a share, and the outage may have taken it down too.
+
+# Fails if the file system of a path does not answer within 3 s. Check this before using a path on a share, where an
+# access could block forever. The path need not exist. The test reads the file system's statistics, because those are
+# never cached.
+is_file_system_responding() {
+  local path="$1"
+  local status=0 timed_out=124
+  with_timeout 3 stat -f -- "${path}" || status="$?"
+  ((status != timed_out))
+} >/dev/null 2>&1
+
+# ==== 19. Backup ======================================================================================================
+# Before an incident: takes backups of the Control Plane's state, copies them off the host, and rehearses a recovery.
+
+# == bundle-digest.sh
+# Tells which bundle the backup and monitoring scripts came from. This also works for the copies that the timers run.
+
+# Prints the bundle's digest, which is the SHA-256 of its SHA256SUMS. The digest is the same on every host, and also
+# appears at the end of REVIEW.html. Fails if the backup, rehearsal or monitoring script does not match SHA256SUMS,
+# because an edited or partly replaced set of scripts belongs to no bundle.
+get_bundle_digest() {
+  local bundle="${SELF%/*}/.."
+  local checksums line
+  checksums=$(cd -- "${bundle}" && sha256sum SHA256SUMS before/{backup,rehearse,watch}.sh 2>/dev/null) || return
+  while read -r line; do
+    if [[ "${line}" == *'  before/'* && "$(<"${bundle}/SHA256SUMS")" != *"${line}"* ]]; then return 1; fi
+  done <<<"${checksums}"
+  echo "${checksums%% *}"
+}
+
+# ==== 24. Monitoring ==================================================================================================
+# Observes the hosts and the cluster, and changes neither. triage.sh reports their state after an incident, and watch.sh
+# warns of problems before an incident.
+#
+# Sets: HEALTH, HEALTHY_URL, HOST, LOCAL_CLUSTER_ID, MESSAGES, METRIC_NAMES, PERFORMANCE_DATA, SAMPLES_OF,
+#   UNKNOWN_MEMBERS, VOTERS
+# State in plan-recovery/, on disk or in etcd: closed, exposure, holds, log, obstacles, snapshots
+
+# == watch/etcd.sh
+# The etcd checks of watch.sh.
+
+# Sends an HTTP request to an etcd member. It uses only the client certificate and no login, so it works without quorum.
+fetch_from_member() {
+  http_request 2 --cacert certificates/ca.crt --cert certificates/etcd-user.crt --key certificates/etcd-user.key \
+    --http1.1 "$@"
+} 3>/dev/null
+
+# Prints healthy, no-leader, down (no TLS handshake) or unknown.
+probe_health() {
+  local url="$1" response
+  response=$(fetch_from_member -w ' %{time_appconnect}' "${url}/health?exclude=NOSPACE&exclude=CORRUPT")
+  case "${response}" in
+    '{"health":"true"'*) echo healthy ;;
+    *'"reason":"RAFT NO LEADER"'*) echo no-leader ;;
+    ' 0.000000') echo down ;;
+    *) echo unknown ;;
+  esac
+}
+
+# Prints a line HOST HEALTH CLIENT_URL PEER_URL for each address of each server. Each member is probed directly, because
+# the other members still report it as active for minutes after it has lost power.
+probe_all_members() { query_each_in_parallel "${!ENDPOINTS[*]}" probe_endpoint; }
+
+# Probes the etcd member at one entry of ENDPOINTS, and prints HOST HEALTH CLIENT_URL PEER_URL.
+probe_endpoint() {
+  local index="$1"
+  local host mode client_url peer_url state
+  read -r host mode _ _ _ client_url peer_url _ <<<"${ENDPOINTS[index]}"
+  if [[ "${mode}" == 'client' ]]; then return 0; fi
+  state=$(probe_health "${client_url}") && echo "${host} ${state} ${client_url} ${peer_url}"
+}
+
+# Probes the etcd members, and sets HEALTH, VOTERS, UNKNOWN_MEMBERS and HEALTHY_URL (a healthy member's client URL).
+# Prefers the member list of this host's etcd, if healthy: in a split brain, the others may belong to another cluster.
+# Sets LOCAL_CLUSTER_ID only if the list has come from this host's etcd.
+load_etcd_member_health() {
+  local results host state client_url peer_url response members
+  local -a local_peers=() healthy_peers=() other_peers=()
+  local -A rank=([down]=0 [unknown]=1 ['no-leader']=2 [healthy]=3)
+  results=$(probe_all_members)
+  while read -r host state client_url peer_url; do
+    if ((${rank["${state}"]} >= ${rank["${HEALTH["${host}"]:-down}"]})); then
+      HEALTH["${host}"]="${state}"
+    fi
+    if [[ "${state}" == 'healthy' && "${host}" == "${HOST}" ]]; then
+      local_peers+=("${peer_url}")
+      HEALTHY_URL="${client_url}"
+    elif [[ "${state}" == 'healthy' ]]; then
+      healthy_peers+=("${peer_url}")
+      HEALTHY_URL="${HEALTHY_URL:-${client_url}}"
+    else
+      other_peers+=("${peer_url}")
+    fi
+  done <<<"${results}"
+  for peer_url in "${local_peers[@]}" "${healthy_peers[@]}" "${other_peers[@]}"; do
+    response=$(fetch_from_member --include "${peer_url}/members") || continue
+    members="${response##*$'\r\n'}" # the body follows the last header
+    if [[ "${members}" != '[{'*'}]' ]]; then continue; fi
+    if is_one_of "${peer_url}" "${local_peers[@]}" && [[ "${response,,}" =~ x-etcd-cluster-id:\ ([0-9a-f]+) ]]; then
+      LOCAL_CLUSTER_ID="${BASH_REMATCH[1]}"
+    fi
+    load_member_list "${members}"
+    return
+  done
+}
+
+# Sets VOTERS and UNKNOWN_MEMBERS from etcd's member list, a JSON array of flat objects. Also probes the health of each
+# member that is not in the inventory, because its vote counts too.
+load_member_list() {
+  local list="$1" member name
+  local -a members
+  IFS='}' read -ra members <<<"${list%]}"
+  for member in "${members[@]}"; do
+    name='(unstarted)'
+    if [[ "${member}" =~ \"name\":\"([^\"]+)\" ]]; then
+      name="${BASH_REMATCH[1]}"
+    fi
+    if [[ "${member}" != *'"isLearner":true'* ]]; then
+      VOTERS+=("${name}")
+    fi
+    if [[ -z "${HEALTH["${name}"]:-}" ]]; then
+      UNKNOWN_MEMBERS+=("${name}")
+      if [[ "${member}" =~ \"clientURLs\":\[\"(https://[^\"]+)\" ]]; then
+        HEALTH["${name}"]=$(probe_health "${BASH_REMATCH[1]}")
+      fi
+    fi
+  done
+}
+
+# Prints 1 if etcd has a leader, 0 if it has none, or unknown.
+probe_has_leader() {
+  local quorum="$1" state row host mode peer_url
+  local -A states=() running=()
+  for state in "${HEALTH[@]}"; do
+    states["${state}"]='yes'
+  done
+  if [[ -n "${states[healthy]:-}" ]]; then
+    echo 1
+  elif [[ -n "${states['no-leader']:-}" ]]; then
+    echo 0
+  elif [[ -n "${states[unknown]:-}" ]] || ((${#VOTERS[@]} == 0)); then
+    echo unknown
+  else
+    # No client port answers, so count the members that answer on their peer port. A member that has restarted without a
+    # leader answers only there. If fewer than a quorum answer, there can be no leader.
+    for row in "${ENDPOINTS[@]}"; do
+      read -r host mode _ _ _ _ peer_url _ <<<"${row}"
+      if [[ "${mode}" == 'server' ]] && fetch_from_member "${peer_url}/members" >/dev/null; then
+        running["${host}"]='yes'
+      fi
+    done
+    if ((${#running[@]} < quorum)); then echo 0; else echo unknown; fi
+  fi
+}
+
+check_quorum() {
+  local voters="${#VOTERS[@]}" quorum leader name healthy=0 tolerated
+  quorum=$((voters / 2 + 1))
+  leader=$(probe_has_leader "${quorum}")
+  if [[ "${leader}" != 'unknown' ]]; then
+    add_metric etcd_has_leader "${leader}" 'Whether etcd has a leader.'
+  fi
+  if ((voters > 0)); then
+    add_metric etcd_voters "${voters}" 'Number of voting members.'
+    add_metric etcd_voters_needed "${quorum}" 'Number of voting members required for quorum.'
+    PERFORMANCE_DATA+=" voters=${voters} needed=${quorum}"
+  fi
+  if [[ "${leader}" == 0 ]]; then
+    add_check_result "${CRITICAL}" 'etcd has no leader: run triage.sh'
+    return
+  elif [[ "${leader}" == 'unknown' ]] || ((voters == 0)); then
+    add_check_result "${UNKNOWN}" 'could not determine the state of etcd: run triage.sh'
+    return
+  fi
+  for name in "${VOTERS[@]}"; do
+    if [[ "${HEALTH["${name}"]:-}" == 'healthy' ]]; then
+      healthy=$((healthy + 1))
+    fi
+  done
+  tolerated=$((healthy > quorum ? healthy - quorum : 0))
+  add_metric etcd_losses_tolerated "${tolerated}" 'Number of further member failures that quorum would survive.'
+  PERFORMANCE_DATA+=" tolerated=${tolerated}"
+  if ((tolerated > 0)); then
+    add_check_result "${OK}" "${healthy} of ${voters} voters healthy"
+  else
+    add_check_result "${WARNING}" "${healthy} of ${voters} voters healthy, one more failure would lose quorum"
+  fi
+}
+
+# Warns about etcd members that the inventory does not list as servers.
+check_membership() {
+  if ((${#VOTERS[@]} == 0)); then return 0; fi # check_quorum has already reported the failure
+  add_metric etcd_unknown_members "${#UNKNOWN_MEMBERS[@]}" 'Number of members that are not servers in this bundle.'
+  if ((${#UNKNOWN_MEMBERS[@]} > 0)); then
+    add_check_result "${WARNING}" "etcd members unknown to this bundle (${UNKNOWN_MEMBERS[*]}): update the inventory and recompile"
+  fi
+}
+
+# Exports the local member's cluster ID and voting members, so that Prometheus can detect a split brain by comparing the
+# servers. This script cannot compare them itself, because the two clusters may be cut off from each other.
+# The ID alone is not enough, because it can survive --force-new-cluster or a manual snapshot restore. A leader election
+# changes neither value. A member without a leader exports nothing, because it accepts no writes.
+export_cluster_identity() {
+  local IFS=','
+  if [[ "${HEALTH["${HOST}"]:-}" != 'healthy' ]]; then return 0; fi
+  if [[ -n "${LOCAL_CLUSTER_ID}" ]]; then
+    add_metric etcd_cluster_info 1 'The cluster of the local etcd member, while that member has a leader.' \
+      "etcd_cluster_id=\"${LOCAL_CLUSTER_ID}\",voters=\"${VOTERS[*]}\""
+  else
+    add_check_result "${UNKNOWN}" 'could not read the cluster ID of the local etcd member'
+  fi
+}
+
+# Checks etcd's alarms and quota. During an alarm, etcd rejects writes but keeps its leader, so the quorum check would
+# not notice.
+check_etcd_alarms_and_quota() {
+  local response alarm_help='Whether etcd has raised an alarm.' size quota percent
+  if [[ -z "${HEALTHY_URL}" ]]; then return 0; fi # check_quorum has already reported the failure
+  response=$(fetch_from_member "${HEALTHY_URL}/health?serializable=true")
+  if [[ "${response}" =~ \"reason\":\"ALARM\ ([A-Z]+) ]]; then
+    add_check_result "${CRITICAL}" "etcd has raised the ${BASH_REMATCH[1]} alarm and rejects writes"
+    add_metric etcd_alarm_active 1 "${alarm_help}"
+  elif [[ "${response}" == '{"health":"true"'* ]]; then
+    add_metric etcd_alarm_active 0 "${alarm_help}"
+  else
+    add_check_result "${UNKNOWN}" 'could not read the etcd alarms'
+  fi
+
+  response=$(fetch_from_member "${HEALTHY_URL}/metrics" | awk '
+    $1 == "etcd_mvcc_db_total_size_in_bytes" { size = $2 }
+    $1 == "etcd_server_quota_backend_bytes" { quota = $2 }
+    END { if (size > 0 && quota > 0) printf "%.0f %.0f", size, quota }')
+  if [[ -z "${response}" ]]; then
+    add_check_result "${UNKNOWN}" 'could not read the etcd quota'
+    return
+  fi
+  read -r size quota <<<"${response}"
+  percent=$((size * 100 / quota))
+  add_metric etcd_database_bytes "${size}" 'Size of the etcd database.'
+  add_metric etcd_quota_bytes "${quota}" 'Size at which etcd stops accepting writes.'
+  PERFORMANCE_DATA+=" quota_used=${percent}%"
+  if ((percent >= 80)); then
+    add_check_result "${WARNING}" "etcd uses ${percent}% of its quota: defragment it"
+  fi
+}
+
+# == watch/exposure.sh
+# Reports how many host failures would cost quorum, stop a database's writes or destroy its last copy. The numbers come
+# from a file that the last rehearsal has written.
+
+check_host_failure_tolerance() {
+  local kind name read_only last_copy off_host age
+  if [[ ! -r plan-recovery/exposure ]]; then return 0; fi # check_rehearsal warns if no rehearsal has run
+  while read -r kind name read_only last_copy off_host age; do
+    if [[ "${kind}" == 'database' ]]; then
+      check_database_failure_tolerance "${name}" "${read_only}" "${last_copy}" "${off_host}" "${age}"
+    else
+      add_metric losses_to_lose_quorum "${read_only}" 'Fewest hosts whose loss ends the quorum.' "quorum=\"${name,,}\""
+    fi
+  done <plan-recovery/exposure
+}
+
+check_database_failure_tolerance() {
+  local database="$1" read_only="$2" last_copy="$3" off_host="$4" age="$5"
+  local label="database=\"${database}\"" help='Whether the database has a pgBackRest repository outside its own hosts.'
+  add_metric database_losses_to_read_only "${read_only}" 'Fewest hosts whose loss stops all writes.' "${label}"
+  add_metric database_losses_to_last_copy "${last_copy}" 'Fewest hosts whose loss takes every instance.' "${label}"
+  if [[ "${off_host}" == 'no' ]]; then
+    add_metric database_off_host_repository 0 "${help}" "${label}"
+    if ((last_copy <= 1)); then add_check_result "${WARNING}" "database ${database} has only one copy of its data and no off-host repository"; fi
+    return
+  elif [[ "${off_host}" == 'yes' ]]; then
+    add_metric database_off_host_repository 1 "${help}" "${label}"
+  fi
+  if [[ "${age}" =~ ^[0-9]+$ ]]; then
+    add_metric database_backup_age_seconds "${age}" 'Age of the newest backup, at the last rehearsal.' "${label}"
+  fi
+  if [[ "${off_host}" == 'yes' ]] && { [[ ! "${age}" =~ ^[0-9]+$ ]] || ((age > 8 * DAY)); }; then
+    add_check_result "${WARNING}" "the last rehearsal found no backup of database ${database} from the 8 days before it"
+  fi
+}
+
+# Warns about each database that could not get a lost node back as a new copy. Reads two counts that the last rehearsal
+# has saved for each database: `blocking` problems prevent a copy, and `all` also includes those that only might.
+check_node_rebuild_blockers() {
+  local database blocking all
+  if [[ ! -r plan-recovery/obstacles ]]; then return 0; fi
+  while read -r database blocking all; do
+    add_metric database_rebuild_obstacles "${blocking}" 'What keeps a lost node from being rebuilt.' "database=\"${database}\""
+    add_metric database_rebuild_risks "$((all - blocking))" 'What may make a rebuild fail.' "database=\"${database}\""
+    if ((blocking > 0)); then
+      add_check_result "${WARNING}" "a lost node of database ${database} could not be rebuilt: the output of the rehearsal says why"
+    fi
+  done <plan-recovery/obstacles
+}
+
+# == watch/host.sh
+# The checks of watch.sh on the local host: bundle, certificates, backups, recoveries and service configuration.
+
+# Finds out which host this is, sets HOST, and changes to its data directory. The host is recognized by its etcd user
+# name, "host-" plus its ID, in the Control Plane's generated.config.json.
+enter_own_data_dir() {
+  local row host data_dir config
+  for row in "${ENDPOINTS[@]}"; do
+    read -r host _ _ _ _ _ _ data_dir <<<"${row}"
+    if [[ ! -r "${data_dir}/generated.config.json" ]]; then continue; fi
+    read -rd '' config <"${data_dir}/generated.config.json"
+    if [[ "${config}" == *"\"host-${host}\""* ]] && cd -- "${data_dir}"; then
+      HOST="${host}"
+      return
+    fi
+  done
+  exit_unknown "cannot read a data directory of cluster ${CLUSTER}. Run this as root on one of its servers"
+}
+
+# Adds a metric with the digest of this script's bundle, so that Prometheus can compare the servers' bundles. An unknown
+# digest causes no warning, because this script may have been copied out of the bundle to serve as a Nagios plugin.
+export_bundle_digest() {
+  local digest
+  digest=$(get_bundle_digest) || digest='unknown'
+  add_metric bundle_info 1 'The bundle that the monitoring and backup scripts on this host came from.' \
+    "digest=\"${digest:0:12}\""
+}
+
+# Prints the earliest expiry of the given certificates, in epoch seconds. If a certificate is unreadable, prints that
+# file's path instead, and fails.
+get_earliest_expiry() {
+  local file not_after month day clock year timestamp expiry earliest=''
+  local -A months=([Jan]=1 [Feb]=2 [Mar]=3 [Apr]=4 [May]=5 [Jun]=6 [Jul]=7 [Aug]=8 [Sep]=9 [Oct]=10 [Nov]=11 [Dec]=12)
+  for file in "$@"; do
+    if ! not_after=$(call_openssl x509 -noout -enddate -in "${file}" 2>/dev/null); then
+      printf '%s\n' "${file}"
+      return 1
+    fi
+    # Convert the time to ISO 8601, because the date command of uutils (Rust coreutils) cannot read openssl's format.
+    read -r month day clock year _ <<<"${not_after#notAfter=}"
+    printf -v timestamp '%s-%02d-%02dT%sZ' "${year}" "${months["${month}"]}" "${day#0}" "${clock}"
+    expiry=$(date -u -d "${timestamp}" +%s) || return
+    if [[ -z "${earliest}" ]] || ((expiry < earliest)); then
+      earliest="${expiry}"
+    fi
+  done
+  echo "${earliest}"
+}
+
+# Checks when the given certificate files expire. The result is a warning within 30 days, and critical within 7.
+check_certificate_expiry() {
+  local kind="$1" metric="$2" expiry days remaining
+  shift 2
+  if ! expiry=$(get_earliest_expiry "$@"); then
+    add_check_result "${UNKNOWN}" "could not read an ${kind} certificate${expiry:+ (${expiry})}"
+    return
+  fi
+  days=$(((expiry - NOW) / DAY))
+  add_metric "${metric}_expiry_timestamp_seconds" "${expiry}" "When the first ${kind} certificate on this host expires."
+  PERFORMANCE_DATA+=" ${metric}_days=${days}"
+  if ((expiry <= NOW)); then
+    add_check_result "${CRITICAL}" "an ${kind} certificate has expired"
+  else
+    remaining=$(format_count "${days}" day)
+    add_check_result "$((days < 7 ? CRITICAL : days < 30 ? WARNING : OK))" "an ${kind} certificate expires in ${remaining}"
+  fi
+}
+
+check_etcd_certificates() {
+  check_certificate_expiry etcd certificate certificates/*.crt
+}
+
+# Prints a field of a status file in plan-recovery/, where backups and rehearsals record their last result.
+get_status_field() {
+  local file="plan-recovery/$1" field="$2" key value
+  if [[ ! -r "${file}" ]]; then return 1; fi
+  while read -r key value; do
+    if [[ "${key}" == "${field}" ]]; then
+      printf '%s\n' "${value}"
+      return
+    fi
+  done <"${file}"
+  return 1
+}
+
+# Warns if an event, such as the last backup, is missing or too old. A timestamp in the future also causes a warning,
+# because it would keep looking recent.
+check_event_is_recent() {
+  local subject="$1" metric="$2" timestamp="$3" max_age="$4" age elapsed
+  if [[ ! "${timestamp}" =~ ^[1-9][0-9]*$ ]]; then
+    add_check_result "${WARNING}" "no ${subject} found"
+    return
+  elif ((timestamp > NOW + 300)); then
+    add_check_result "${WARNING}" "the last ${subject} is dated in the future: check the clock"
+    return
+  fi
+  age=$((NOW - timestamp))
+  if ((age < 2 * DAY)); then
+    elapsed=$(format_count "$((age / HOUR))" hour)
+  else
+    elapsed="$((age / DAY)) days"
+  fi
+  add_metric "${metric}_timestamp_seconds" "${timestamp}" "Time of the last ${subject} on this host."
+  PERFORMANCE_DATA+=" ${metric}_age=${age}s"
+  add_check_result "$((age >= max_age ? WARNING : OK))" "last ${subject} ${elapsed} ago"
+}
+
+# Warns if this host's last backup is missing, incomplete or too old.
+check_backup() {
+  local file candidate timestamp='' completeness='no' problem='the last backup is incomplete: see plan-recovery/log'
+  if ! is_file_system_responding plan-recovery/snapshots; then
+    add_check_result "${UNKNOWN}" "the file system of ${PWD}/plan-recovery/snapshots does not respond"
+    return
+  elif file=$(get_status_field backup file); then
+    if [[ -f "${file}" ]]; then
+      timestamp=$(get_status_field backup time)
+    fi
+    completeness=$(get_status_field backup complete)
+  else
+    # Without a status file, look for the plain etcd snapshots that earlier releases of plan saved as backups.
+    for candidate in plan-recovery/snapshots/*.db; do
+      if [[ "${candidate}" -nt "${file}" ]]; then
+        file="${candidate}"
+      fi
+    done
+    timestamp=$(get_modification_time "${file}" 2>/dev/null)
+    problem="a bare etcd snapshot cannot restore a new machine: run set-up.sh --apply on ${HOST}"
+  fi
+  if [[ -n "${file}" ]]; then
+    add_boolean_metric backup_complete "${completeness}" yes 'Whether the last backup holds everything that a restore needs.' \
+      "${problem}"
+  fi
+  check_event_is_recent backup snapshot "${timestamp}" "${BACKUP_MAX_AGE}"
+}
+
+# Checks the age of the last off-host copy of the backup. The time comes from plan-recovery/off-host-copy. If other
+# backup software makes the copies, that software can write the file.
+check_off_host_copy() {
+  local timestamp
+  if timestamp=$(get_status_field off-host-copy time); then
+    check_event_is_recent 'off-host copy' off_host_copy "${timestamp}" "${BACKUP_MAX_AGE}"
+  else
+    add_check_result "${WARNING}" 'no off-host copy found, so losing every server loses everything'
+  fi
+}
+
+# Prints DATABASE:NODE for each database node that a recovery on this host still holds (blocks from promotion).
+list_blocked_promotions() {
+  local file
+  for file in plan-recovery/holds/*:*; do
+    if [[ -e "${file}" && "${file}" != *.new ]]; then printf '%s\n' "${file##*/}"; fi
+  done
+}
+
+check_blocked_promotions() {
+  local listing
+  local -a holds
+  listing=$(list_blocked_promotions)
+  mapfile -t holds < <(printf '%s' "${listing}")
+  add_metric promotion_holds "${#holds[@]}" 'Number of database nodes that a recovery on this host keeps read-only.'
+  if ((${#holds[@]} > 0)); then
+    add_check_result "${CRITICAL}" "a recovery keeps database nodes read-only (${holds[*]}): run sudo bash recover.sh on ${HOST}"
+  fi
+}
+
+# Warns about an unfinished recovery, because some servers may not have rejoined the cluster yet. Those servers may
+# still have their old etcd data, and only the start guard keeps them from starting with it.
+check_for_unfinished_recovery() {
+  local directory state unfinished=0
+  if ! directory=$(get_current_recovery_dir plan-recovery) || ! state=$(get_recovery_state "${directory:-/nonexistent}"); then
+    add_check_result "${UNKNOWN}" 'could not read whether a recovery is unfinished'
+    return
+  fi
+  if is_one_of "${state}" begun restored started cleared rolling-back; then
+    unfinished=1
+    add_check_result "${WARNING}" "recovery ${directory##*/} is unfinished (${state}): run bash recover.sh --status on ${HOST}"
+  fi
+  add_metric recovery_unfinished "${unfinished}" 'Whether a recovery or its rollback is unfinished on this host.'
+}
+
+# Prints DATABASE:NODE for each new node that the scripts on this host have not opened to clients yet.
+list_closed_nodes() {
+  local file node
+  for file in plan-recovery/closed/*; do
+    if [[ ! -r "${file}" ]]; then continue; fi
+    while read -r node; do echo "${file##*/}:${node}"; done <"${file}"
+  done
+}
+
+check_nodes_closed_to_clients() {
+  local listing
+  local -a nodes
+  listing=$(list_closed_nodes)
+  mapfile -t nodes < <(printf '%s' "${listing}")
+  add_metric closed_nodes "${#nodes[@]}" 'Number of new database nodes that a recovery on this host keeps closed to clients.'
+  if ((${#nodes[@]} > 0)); then
+    add_check_result "${WARNING}" "new database nodes are closed to clients (${nodes[*]}): unless a recovery script is running, run bash recover.sh on ${HOST}"
+  fi
+}
+
+# Warns if the last rehearsal on this host has failed, or if there has been none for 14 days.
+check_rehearsal() {
+  local timestamp result
+  timestamp=$(get_status_field rehearsal time)
+  check_event_is_recent rehearsal rehearsal "${timestamp}" "$((14 * DAY))"
+  if [[ -z "${timestamp}" ]]; then return 0; fi
+  result=$(get_status_field rehearsal result)
+  add_boolean_metric rehearsal_success "${result}" passed 'Whether the last rehearsal on this host passed.' 'the last rehearsal failed'
+  if [[ "${result}" == 'passed' ]]; then
+    PERFORMANCE_DATA+=' rehearsal_passed=1'
+  else
+    PERFORMANCE_DATA+=' rehearsal_passed=0'
+  fi
+}
+
+# Warns if the stack file has a placement constraint for a Swarm node that no longer exists. Deploying that file would
+# stop the Control Plane of the replaced host, which can cost the cluster its quorum.
+check_stack_node_constraints() {
+  local stack_file="$1" pins nodes swarm_info id fix='correct it'
+  local -a stale=()
+  if [[ ! -f "${stack_file}" ]]; then return 0; fi # usually only one manager has it
+  if ! stack_file=$(realpath -s -- "${stack_file}") || ! pins=$(list_pinned_node_ids "${stack_file}"); then
+    add_check_result "${UNKNOWN}" 'could not read the stack file'
+    return
+  fi
+  if ! nodes=$(with_timeout 3 'docker' node ls --quiet 2>/dev/null); then
+    # A worker cannot list nodes, and cannot deploy a stack either.
+    swarm_info=$(with_timeout 3 'docker' 'info' --format '{{json .}}' 2>/dev/null)
+    if [[ "${swarm_info}" != *'"LocalNodeState":"active"'* || "${swarm_info}" != *'"ControlAvailable":false'* ]]; then
+      add_check_result "${UNKNOWN}" "could not list the Swarm nodes to check ${stack_file}"
+    fi
+    return
+  fi
+  for id in ${pins}; do
+    if ! is_listed "${id}" "${nodes}"; then stale+=("${id}"); fi
+  done
+  add_metric stack_stale_nodes "${#stale[@]}" 'Number of node IDs in the stack file that are not in the Swarm.'
+  if ((${#stale[@]} > 0)); then
+    if [[ -f "${stack_file}.corrected" ]]; then fix="replace it with ${stack_file}.corrected"; fi
+    add_check_result "${WARNING}" "${stack_file} pins services to Swarm nodes that no longer exist (${stale[*]}): ${fix} before the next deploy"
+  fi
+}
+
+# Prints the Swarm node IDs in the node.id constraints of a stack file.
+list_pinned_node_ids() {
+  local stack_file="$1"
+  sed -E 's/(^|[[:space:]])#.*//' -- "${stack_file}" | { grep -oE 'node\.id *== *[[:alnum:]-]+' || has_exit_status 1; } \
+    | sed 's/.*[= ]//' | sort -u
+}
+
+# == watch/report.sh
+# Collecting and printing the results of watch.sh.
+
+# Ends watch.sh with the Nagios status UNKNOWN, and prints the reason.
+exit_unknown() {
+  local message="$1"
+  echo "UNKNOWN: ${message}"
+  exit "${UNKNOWN}"
+}
+
+# Adds a message to watch.sh's status line, under a Nagios status such as OK or WARNING.
+add_check_result() {
+  local status="$1" message="$2"
+  MESSAGES[status]+="${message}; "
+}
+
+# Adds a Prometheus sample. Callers omit a value that could not be determined, so that it cannot be mistaken for 0.
+# Samples are grouped by metric, because the text format requires all samples of a metric to be adjacent.
+add_metric() {
+  local name="plan_$1" value="$2" help="$3" labels="${4:-}"
+  if [[ -z "${SAMPLES_OF["${name}"]:-}" ]]; then
+    METRIC_NAMES+=("${name}")
+    SAMPLES_OF["${name}"]="# HELP ${name} ${help}"$'\n'"# TYPE ${name} gauge"
+  fi
+  SAMPLES_OF["${name}"]+=$'\n'"${name}{cluster=\"${CLUSTER}\",host=\"${HOST}\"${labels:+,${labels}}} ${value}"
+}
+
+# Adds a metric that is 1 if `value` equals `expected`. Otherwise the metric is 0, and a warning is added too.
+add_boolean_metric() {
+  local metric="$1" value="$2" expected="$3" help="$4" warning="$5"
+  if [[ "${value}" == "${expected}" ]]; then
+    add_metric "${metric}" 1 "${help}"
+  else
+    add_metric "${metric}" 0 "${help}"
+    add_check_result "${WARNING}" "${warning}"
+  fi
+}
+
+print_metrics() {
+  local name
+  add_metric watch_timestamp_seconds "${NOW}" 'When watch.sh last ran.'
+  add_metric watch_success "$((${#MESSAGES[UNKNOWN]} == 0))" 'Whether every check was conclusive.'
+  for name in "${METRIC_NAMES[@]}"; do printf '%s\n' "${SAMPLES_OF["${name}"]}"; done
+}
+
+# Prints the results, worst first, and exits with the worst status.
+print_status_line() {
+  local status worst='' summary=''
+  local -a names=(OK WARNING CRITICAL UNKNOWN)
+  for status in "${CRITICAL}" "${UNKNOWN}" "${WARNING}" "${OK}"; do
+    if [[ -n "${MESSAGES[status]}" ]]; then
+      worst="${worst:-${status}}"
+      summary+="${MESSAGES[status]}"
+    fi
+  done
+  summary="${summary//|/?}" # a pipe would start the performance data
+  echo "${names[worst]}: ${summary%; } |${PERFORMANCE_DATA}"
+  exit "${worst}"
+}
+
+# Prints a number with its noun, such as "1 day" or "3 days".
+format_count() {
+  local count="$1" noun="$2"
+  if ((count == 1)); then
+    echo "1 ${noun}"
+  else
+    echo "${count} ${noun}s"
+  fi
 }
 
 # There is no set -e, so that one failed check does not hide the others.

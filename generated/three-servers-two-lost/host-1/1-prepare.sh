@@ -37,10 +37,9 @@ awk '/\r$/ { exit } /^main "\$@"$/ { whole = 1 } END { exit !whole }' "$0" || # 
 # Contents. Search for a heading to go there.
 #   ---- values       the values from the inventory. Everything below them is the same on every host
 #   ---- main         the list of preflight checks, and the list of steps. Start here
-#   #### Steps        every change on the usual path, in the order of the steps
-#   #### Checks       what the usual path reads and requires. A review of that path can stop here
-#   #### Rarer paths  what only an unusual incident or a failure reaches
-#   #### Helpers      messages, options, waits and files, which all scripts share
+#   #### Core         the changes, guards and rules of the usual path, in the order in which they run
+#   #### Rarer core   the same for an unusual incident or a failure. A review can stop here
+#   #### Read-only    observing, waiting and printing. plan compile has checked that it changes nothing
 #   ---- runtime      the dry run, the lock, the log and error handling, which the scripts share
 #
 # Changes, by step. Paths are relative to /data/pgedge/control-plane. Addresses are those of the inventory.
@@ -319,75 +318,212 @@ stop_old_etcd_member() {
 
 # ---- functions
 
-# #### Steps ###########################################################################################################
+# #### Core ############################################################################################################
 
-# ==== 2. Addresses ====================================================================================================
-# A host may come back at a different address from the one in the inventory. The variables that contain addresses are
-# rewritten when a script starts, so all other functions, and the dry run's list of changes, use the current address.
+# ==== 5. State ========================================================================================================
+# What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
+# own directory, $RUN_DIR. The restore plan there says what to do, and the record of steps says what has been done.
 #
-# Sets: FORMER_ADDRESS_OF, SAVED_ADDRESS_CHANGES
-# State in plan-recovery/, on disk or in etcd: addresses
+# Sets: APPLIED_PLAN, APPLIED_UPTIME, ORIGINAL_DIGEST, PLAN, RECORDED, RECOVERY_ID, RESTORE
+# State in $RUN_DIR: before, id, steps, undone
+# State in plan-recovery/, on disk or in etcd: seal
 
-# == changes.sh
+# == restore-plan.sh
+# The restore plan lists everything that phases 1 to 4 will do. check.sh writes it, and phase 1 stores it in RUN_DIR.
 
-# Prints the changes that this script may make, with current addresses and values filled in. Given '', prints every
-# change with the conditions under which it happens. Given a step's command, prints only that step's changes, for a dry
-# run. The conditions are then left out, because a dry run shows only the steps that would run.
-# Each row of CHANGES is FUNCTION|OPTION|CONDITIONS|CHANGE. A row with an OPTION is skipped unless that flag was given.
-show_planned_changes() {
-  local step_command="$1"
-  local row name flag conditions change
-  local -a printed=()
-  for row in "${CHANGES[@]}"; do
-    IFS='|' read -r name flag conditions change <<<"${row}"
-    if [[ -n "${flag}" && -z "${OPTIONS["${flag}"]:-}" ]]; then continue; fi
-    if ! is_listed "${name}" "${step_command:-${name}}"; then continue; fi
-    if [[ -z "${step_command}" ]]; then change+="${conditions}"; fi
-    if is_one_of "${change}" "${printed[@]}"; then continue; fi
-    printed+=("${change}")
-    if has_any_address_changed; then change=$(replace_former_addresses . <<<"${change}"); fi
-    change=$(fill_in_variables "${change}")
-    print_dry_run_detail "    ${change}"
+# Copies a restore plan to the file that --save-plan names.
+# Trusted: it writes only the file that the operator has named.
+save_restore_plan() {
+  local plan="$1"
+  cat -- "${plan}" >"${OPTIONS['--save-plan']}"
+}
+
+# Exits unless the restore plan is from this boot, and has not expired. It expires an hour after `event`, which is the
+# check or phase 1. `since` is the system's uptime at that event, and `fix` is the advice for the error message.
+require_unexpired_plan() {
+  local event="$1" since="$2" fix="$3"
+  local uptime
+  uptime=$(get_uptime)
+  if [[ "${RESTORE[boot]}" != "$(</proc/sys/kernel/random/boot_id)" ]]; then
+    die 78 "this machine has rebooted since ${event}" "${fix}"
+  elif ((uptime - since >= 3600)); then
+    die 78 "the restore plan has expired: ${event} ran more than an hour ago" "${fix}"
+  fi
+}
+
+# ==== 6. Quorum =======================================================================================================
+# Decides whether quorum is lost. A recovery never begins beside a cluster that can elect a leader. A server that does
+# not answer may only be cut off, so it does not count as lost unless the operator confirms that it is fenced.
+#
+# Sets: EXIT_HOOKS, HAS_WAITED, OPTIONS
+# State in $RUN_DIR: id
+# State in plan-recovery/, on disk or in etcd: leader-seen
+
+# == stale-plan.sh
+# Stops phases 1 to 4 if the restore plan no longer fits. Each phase begins by running check.sh, which is read-only.
+
+# Runs check.sh with the given options, and exits if it fails.
+# Trusted: check.sh is read-only.
+run_check() {
+  EXIT_HOOKS+=(record_old_cluster_leader)
+  run_script_for_phase check.sh --host "${HOST}" "$@" >&3
+}
+
+# Exits if this host's etcd has a leader again. Saving a large snapshot takes minutes, and a returning server may have
+# restored quorum meanwhile. If the local etcd does not answer, this checks the fenced servers instead. It exits if any
+# of them is back, because that server may have restored quorum.
+require_local_etcd_still_leaderless() {
+  local has_leader absent host listening
+  local -a peer_urls=()
+  has_leader=$(probe_etcd_has_leader "${CLIENT_URL}")
+  if [[ "${has_leader}" == 'yes' ]]; then
+    die 78 "${HOST} has an etcd leader again: quorum is not lost" 'start the hosts that are still down'
+  elif [[ "${has_leader}" == 'silent' ]]; then
+    absent=$(get_other_servers_in_state unreachable)
+    for host in ${absent}; do peer_urls+=("${PEER_URL_OF["${host}"]}"); done
+    listening=$(get_listening_endpoints 0.3 "${peer_urls[@]}")
+    if [[ -n "${listening}" ]]; then exit_for_stale_plan "a fenced server is listening at ${listening%%$'\n'*}"; fi
+  fi
+}
+
+# Exits unless two runs of check.sh have found the same situation. The arguments are the restore plans of both runs.
+require_unchanged_situation() {
+  local old_plan="$1" new_plan="$2"
+  local change
+  change=$(jq_compare_facts -nr "${old_plan}" "${new_plan}")
+  if [[ -n "${change}" ]]; then exit_for_stale_plan "${change}"; fi
+}
+
+# ==== 1. Base =========================================================================================================
+# Messages, options, waits, tools and files. Nothing here knows about a cluster.
+# An error says what failed and what to do next. Every wait has a limit. Data is renamed, never deleted.
+#
+# Sets: BUNDLED_TOOLS_DIR, EXIT_HOOKS, HEARTBEAT_PID, IRREVERSIBLE, LAST_STATE, OPTIONS, PATH, PLAN_HEARTBEAT_FD,
+#   PLAN_TERMINAL_RELAY, PLAN_VERIFIED_TOOLS, WAIT_FACTOR
+
+# == data-directory.sh
+
+# Writes standard input to a file, which appears complete or not at all, even across a power cut.
+# Changes for its caller: writes the given file.
+write_file() {
+  local path="$1"
+  cat >"${path}.new"
+  flush_to_disk "${path}.new"
+  mv -T -- "${path}.new" "${path}"
+  flush_to_disk "${path%/*}"
+}
+
+# == time.sh
+# Every wait has a time limit, which --wait-factor multiplies for a slow disk or network. Callers pass the normal number
+# of seconds, and the functions in this file multiply it by WAIT_FACTOR.
+
+# Terminates the latest job's whole process group, because older releases of uutils' timeout leave their program running.
+# Trusted: it signals only processes that this script has started.
+stop_latest_job_and_exit() {
+  kill -- "$!" "-$!" 2>/dev/null || true
+  exit 130
+}
+
+# == child-scripts.sh
+# Some jobs, such as promotion and row repair, are scripts of their own, which other scripts start as one of their steps.
+
+# Runs another recovery script under this script's lock, and returns its exit status. The child runs in the background,
+# because bash delays signal handlers during a foreground command. The argument `name` is used for the child's PID file,
+# so that parallel children do not share a file.
+# Changes for its caller: starts the given script.
+run_child_script() {
+  local name="$1" script="$2" arguments=("${@:3}")
+  local pid_file="${SHARED_SCRATCH}/child-script.${name}" status=0
+  if ! is_complete_script "${script}"; then die 69 "${script} is missing or incomplete" 'copy the reviewed bundle again'; fi
+  PLAN_LOCK_FD="${LOCK_FD}" bash "${script}" "${arguments[@]}" <&0 &
+  echo "$!" >"${pid_file}"
+  wait "$!" || status=$?
+  rm -f -- "${pid_file}" || abort
+  if ((status == 137)); then die 75 "${script##*/} was killed, and could not finish" 'run this script again'; fi
+  return "${status}"
+}
+
+# Runs another script of this bundle, and exits if it fails. Passes on common options such as --verbose.
+# Changes for its caller: starts the given script.
+run_bundle_script() {
+  local name="${1##*/}" script="${SELF%/*/*}/$1" arguments=("${@:2}")
+  local given status=0
+  local -a options=()
+  given=$(list_given_options --address --moved --incident --verbose --wait-factor)
+  if [[ -n "${given}" ]]; then mapfile -t options <<<"${given}"; fi
+  EXIT_HOOKS+=(stop_child_scripts)
+  run_child_script "${name%.sh}" "${script}" "${arguments[@]}" "${options[@]}" || status=$?
+  # Status 3 is a success: the dry run has passed. On a failure, exit silently, as the child has printed its own error.
+  if ((status != 0 && status != 3)); then exit "$((status == 1 ? 70 : status))"; fi
+}
+
+# Runs check.sh, or a script in rare/, from one of phases 1 to 4. The child shares the phase's temporary directory, so a
+# backup is extracted only once, and the operator enters the backup key only once.
+# Changes for its caller: starts the given script.
+run_script_for_phase() { PLAN_SCRATCH="${SCRATCH}" run_bundle_script "$@"; }
+
+# Runs one step of a script in rare/, the folder for steps that most recoveries skip. A dry run only lists the step.
+# Changes for its caller: runs the given step.
+run_rare_step() {
+  local name="$1" step="$2"
+  run_script_for_phase "rare/${name}.sh" --host "${HOST}" --step "${step}" ${OPTIONS[--apply]:+--apply} </dev/null >&3
+}
+
+# Stops the child scripts and waits for them, so that no child makes a change after this script has exited.
+# Trusted: it signals only processes that this script has started.
+stop_child_scripts() {
+  local pid_file pid
+  for pid_file in "${SCRATCH}"/child-script.*; do
+    if ! read -r pid <"${pid_file}" || ! kill "${pid}"; then continue; fi
+    wait_for_process "${DEADLINE_FRESH}" "${pid}"
   done
 }
 
-# Replaces each %{NAME} and %{TABLE[key]} in a text with that variable's value, without running the text as shell code.
-# If a variable has no value yet, its name is printed instead.
-fill_in_variables() {
-  local filled="$1"
-  local pattern unread reference
-  for pattern in '%\{([A-Za-z_]+)\}(.*)' '%\{([A-Z_]+_OF\[[a-z0-9-]+\])\}(.*)'; do
-    unread="${filled}" filled=''
-    while [[ "${unread}" =~ ${pattern} ]]; do
-      reference="${BASH_REMATCH[1]}"
-      filled+="${unread%"${BASH_REMATCH[0]}"}${!reference:-\$${reference}}"
-      unread="${BASH_REMATCH[2]}"
-    done
-    filled+="${unread}"
+# ==== 6. Quorum =======================================================================================================
+
+# == fencing.sh
+# Has the operator confirm that the lost servers are off. To a probe, a network partition looks the same as a power cut.
+
+# Exits unless the operator confirms that each unreachable server is off. This applies even with a saved restore plan,
+# because a server may have been switched on since the plan was saved. Sets HAS_WAITED if the operator was prompted.
+require_fencing() {
+  local servers="${RESTORE[fence]:-}" host
+  local -a unconfirmed=()
+  for host in ${servers}; do
+    if ! is_listed "${host}" "${OPTIONS[--fenced]:-}"; then unconfirmed+=("${host}"); fi
   done
-  printf '%s\n' "${filled}"
+  if ((${#unconfirmed[@]} == 0)); then
+    return
+  elif is_dry_run && can_prompt_operator; then
+    request_prompt_for_option --fenced "${unconfirmed[*]}"
+  elif is_dry_run; then
+    info "You will be asked to confirm that the unreachable servers are off, unless you add --fenced ${servers// /,}"
+  elif is_run_by_recover_sh && ! can_prompt_operator; then
+    die 78 "${unconfirmed[0]} is not confirmed as fenced" "power off or isolate ${unconfirmed[*]}, then add --fenced ${servers// /,}"
+  else
+    confirm_fencing "${unconfirmed[*]}" "add --fenced ${servers// /,}"
+    OPTIONS[--fenced]="${servers// /,}" HAS_WAITED='yes'
+  fi
 }
 
-# == new-addresses.sh
-# A host has "moved" if its IP address differs from the inventory's. Each script begins by putting the new addresses
-# into its address variables. The rest of the script can then ignore moves.
-#
-# A script learns of moves from --address, --moved, the API's list of hosts, and the file plan-recovery/addresses.
-# Each script saves the known moves in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
+# == compare-facts.jq
 
-has_any_address_changed() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
+# Describes the first difference between two restore plans, comparing the facts that check.sh found on the
+# hosts. Ignores timestamps, and the list of databases, which only serves to predict the outcome. A change
+# to that list is still noticed, because it raises etcd's revision.
+# Decides: whether a restore plan still holds.
+jq_compare_facts() {
+  jq '
+    def describe_host: "\(.state // "unknown")\(if .revision then " at revision \(.revision)" else "" end)";
 
-# Replaces the former address of each moved host with its new address, in the lines that match a pattern. Reads standard
-# input, and prints all lines.
-replace_former_addresses() {
-  local line_pattern="$1"
-  local host former boundary program=''
-  for host in "${!FORMER_ADDRESS_OF[@]}"; do
-    former="${FORMER_ADDRESS_OF["${host}"]}" boundary='[^0-9A-Za-z.-]'
-    if [[ "${former}" == *:* ]]; then boundary='[^0-9A-Za-z.:]'; fi
-    program+="/${line_pattern}/s/(^|${boundary})${former//./\\.}(${boundary}|\$)/\\1${ADDRESSES_OF["${host}"]%% *}\\2/g;"
-  done
-  sed -E "${program}"
+    [inputs.facts | del(.uptime, .time, .databases)] as [$old, $new]
+    | first(
+      (select($old.progress != $new.progress or $old.earlier != $new.earlier) | "a recovery script has run on this host"),
+      ([$old, $new | .servers + .clients] | transpose[]
+        | select(.[0].state != .[1].state or .[0].revision != .[1].revision)
+        | "\(.[0].id) was \(.[0] | describe_host), and is now \(.[1] | describe_host)"),
+      (($old | keys[]) as $name | select($old[$name] != $new[$name])
+        | "the fact \"\($name)\" was \($old[$name] | tojson), and is now \($new[$name] | tojson)"))' "$@"
 }
 
 # ==== 9. Restore ======================================================================================================
@@ -442,21 +578,8 @@ prepare_snapshot() {
 }
 
 # Deletes the temporary copies of etcd's data that phases 1 and 2 make.
+# Trusted: they are only copies.
 remove_working_copies() { run rm -rf -- "${RUN_DIR:?}/copy" "${RUN_DIR:?}/half" "${RUN_DIR:?}"/saving.db*; }
-
-# Prints the revision, creation time and path of each local backup that the restore plan lists.
-list_backups_in_restore_plan() {
-  jq -r '.facts.backups[] | "\(.revision // "unknown")\t\(.created // "unknown")\t\(.path)"' "${SCRATCH}/restore-plan.json"
-}
-
-# Exits because etcd cannot use this host's data, and offers the backups that check.sh has found.
-# Rarely: this host's data cannot be used
-die_of_unusable_data() {
-  local problem="$1"
-  local backups
-  backups=$(list_backups_in_restore_plan)
-  die_offering_backups "${problem}" "${backups}" "${RESTORE[fileRevision]:-}"
-}
 
 # == own-data.sh
 
@@ -482,6 +605,7 @@ snapshot_local_etcd_data() {
 
 # Stops the temporary etcd cleanly, so that it flushes every change to the database file. Status 143 also means success,
 # because etcd ends a clean shutdown by sending itself SIGTERM.
+# Trusted: it signals only processes that this script has started.
 shut_down_temporary_etcd() {
   local status=0 terminated=143
   kill -TERM "${ETCD_PID}" 2>/dev/null || true
@@ -495,20 +619,9 @@ shut_down_temporary_etcd() {
   fi
 }
 
-# Prints whether a process is `running` or has `exited`.
-probe_process() {
-  local pid="$1"
-  if [[ -d "/proc/${pid}" ]]; then echo running; else echo exited; fi
-}
-
-append_checksum() {
-  local file="$1"
-  openssl dgst -sha256 -binary -out "${SCRATCH}/checksum" "${file}" && cat -- "${SCRATCH}/checksum" >>"${file}" \
-    && flush_to_disk "${file}"
-}
-
 # Copies this host's etcd data directory, and sets COPIED_DIGEST to the digest of the copied data. Retries if the data
 # changed meanwhile. etcd can keep running, because an etcd without a leader writes only when it restarts.
+# Changes for its caller: replaces the given copy.
 copy_leaderless_etcd_data() {
   local copy="$1"
   local digest stop_command
@@ -527,6 +640,7 @@ copy_leaderless_etcd_data() {
 # Renames the newest Raft snapshot in the copied data, so that the temporary etcd can start on the next attempt. After a
 # power cut, etcd's database file can be older than that snapshot, and etcd then refuses to start. Without the snapshot,
 # etcd replays its write-ahead log instead. Exits if etcd failed for any other reason.
+# Changes for its caller: renames a file in the given copy.
 skip_newest_raft_snapshot() {
   local copy="$1"
   local failure newest
@@ -576,14 +690,6 @@ require_no_local_corrupt_alarm() {
   fi
 }
 
-# Tells the operator that the restore loses any etcd change after the given revision.
-report_possible_etcd_data_loss() {
-  local revision="$1"
-  local discarded
-  discarded=$(sed -n 's/.*discarding uncommitted.*entries":\([0-9]*\).*/\1/p' "${RUN_DIR}/etcd.log")
-  report_data_loss 'At risk' "any change after revision ${revision} that only the lost servers committed (unconfirmed log entries here: ${discarded:-0})"
-}
-
 # Exits if etcd/ has gained new revisions since phase 1 copied it. That happens if the cluster briefly regains quorum
 # before the Control Plane is stopped.
 require_snapshot_up_to_date() {
@@ -594,329 +700,6 @@ require_snapshot_up_to_date() {
     die 75 'could not tell whether the data in etcd/ has changed since it was copied' 'run this script again'
   fi
   if ((revision > $(<"${RUN_DIR}/revision"))); then exit_for_stale_plan "etcd/ has advanced to revision ${revision}"; fi
-}
-
-# ==== 5. State ========================================================================================================
-# What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
-# own directory, $RUN_DIR. The restore plan there says what to do, and the record of steps says what has been done.
-#
-# Sets: APPLIED_PLAN, APPLIED_UPTIME, ORIGINAL_DIGEST, PLAN, RECORDED, RECOVERY_ID, RESTORE
-# State in $RUN_DIR: before, id, steps, undone
-# State in plan-recovery/, on disk or in etcd: seal
-
-# == set-aside.sh
-# A recovery deletes no data. It moves the old files into the directory RUN_DIR/before, so a rollback can put them back.
-
-# Prints a digest of the names, inodes, sizes and modification times of the files in an etcd data directory. Renaming
-# the directory does not change the digest, but writing, replacing or deleting a file does.
-get_data_digest() {
-  local directory="$1"
-  if [[ -d "${directory}/member" ]]; then
-    find "${directory}/member" -ignore_readdir_race -type f -printf '%f %i %s %T@\n'
-  fi | sort | sha256sum
-}
-
-is_original_etcd_moved_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
-
-# Prints the current path of the original etcd directory, which this recovery may already have moved aside.
-get_original_data_dir() {
-  if is_original_etcd_moved_aside; then echo "${RUN_DIR}/before/etcd"; else echo etcd; fi
-}
-
-# Sets the owner of a restored directory. If the inventory names no owner, copies the owner, mode and SELinux label from
-# the original etcd directory.
-set_restored_data_owner() {
-  local directory="$1"
-  local original
-  original=$(get_original_data_dir)
-  # Change: {chown,chmod,chcon} ... ${directory} (gives the restored data its owner and permissions)
-  if [[ "${OWNER}" != 'reference' ]]; then
-    run chown -R "${OWNER}" -- "${directory}"
-  elif [[ -e "${original}" ]]; then
-    run chown -R --reference="${original}" -- "${directory}"
-    run chmod --reference="${original}" -- "${directory}"
-    if [[ -e /sys/fs/selinux/enforce ]]; then run chcon -R --reference="${original}" -- "${directory}"; fi
-  fi
-}
-
-# ==== 4. Service ======================================================================================================
-# This machine's identity and credentials, and how its Control Plane is stopped and started. Each orchestrator has its
-# own version of these functions, and a script has only one, so later modules need not tell them apart.
-#
-# Sets: DOCKER_INFO, ETCDCTL_CACERT, ETCDCTL_CERT, ETCDCTL_KEY, ETCDCTL_USER
-
-# == swarm/service.sh
-
-# Prints running or stopped for this host's Control Plane.
-get_service_state() {
-  local containers
-  containers=$(get_control_plane_containers) || return
-  if [[ -n "${containers}" ]]; then echo running; else echo stopped; fi
-}
-
-# Prints the command that stops this host's Control Plane. It normally scales the service to 0, which needs a Swarm
-# leader. Without a leader it kills the container instead, because a leaderless Swarm restarts nothing.
-get_stop_command() {
-  local leader containers
-  leader=$(probe_swarm_leader)
-  containers=$(get_control_plane_containers)
-  if [[ "${leader}" == 'elected' || -z "${containers}" ]]; then
-    echo "docker service scale --detach ${SERVICE}=0"
-  else
-    echo "docker kill ${containers//$'\n'/ }"
-  fi
-}
-
-# Exits if the Control Plane's service could not start on this machine, or would use another data directory than the
-# inventory's. This repeats a preflight check, which is skipped while the Swarm has no leader.
-require_startable_service() {
-  local service container
-  service=$(docker_retry service inspect "${SERVICE}")
-  container=$(jq_describe_planned_container -c <<<"${service}")
-  require_container_matches_inventory "${container}"
-  require_placement_matches_host "${service}"
-}
-
-# Exits unless a container has the inventory's data directory and ports. The argument is its JSON from "docker inspect".
-require_container_matches_inventory() {
-  local container="$1"
-  local sources environment config
-  sources=$(jq -r '.Mounts[].Source' <<<"${container}")
-  if [[ "${sources}" != *'{{'* ]] && ! has_mount_covering_data_dir "${sources}"; then # skip paths with a Swarm template
-    die 78 "${SERVICE} does not mount ${DATA_DIR}, only: ${sources}" 'correct the inventory, and compile again'
-  fi
-  environment=$(jq -r '.Config.Env[]' <<<"${container}")
-  require_data_dir_matches_inventory "${container}" "${environment}"
-  config=$(get_config_path "${container}")
-  require_ports_match_inventory "${SERVICE}" "${environment}" "${config}"
-}
-
-# Exits if PGEDGE_DATA_DIR differs from the inventory's data directory. Checking the mounts is not enough: the data may
-# have moved within a mounted parent directory, and left an old copy at the inventory's path.
-require_data_dir_matches_inventory() {
-  local container="$1" environment="$2"
-  local path mounts actual planned
-  path=$(sed -n 's/^PGEDGE_DATA_DIR=//p' <<<"${environment}" | tail -n 1)
-  if [[ "${path}" != /* || "${path}" == "${DATA_DIR}" ]]; then return 0; fi
-  mounts=$(jq -c .Mounts <<<"${container}")
-  path=$(map_container_paths "${mounts}" <<<"${path}")
-  if [[ -z "${path}" || "${path}" == *'{{'* ]]; then return 0; fi
-  actual=$(realpath -m -- "${path}")
-  planned=$(realpath -m -- "${DATA_DIR}")
-  if [[ "${actual}" != "${planned}" ]]; then
-    die 78 "${SERVICE} keeps its data in ${path}, not in ${DATA_DIR}" 'correct the inventory, and compile again'
-  fi
-}
-
-# Exits if the Control Plane's ports differ from the inventory's. Its environment overrides its configuration file.
-require_ports_match_inventory() {
-  local subject="$1" environment="$2" config="$3"
-  local key variable port
-  local -A planned=([http.port]="${API_URL##*:}")
-  local -A purpose_of=([http.port]='its API' [etcd_server.client_port]='etcd' [etcd_server.peer_port]='its etcd peers')
-  if is_one_of "${HOST}" "${SERVERS[@]}"; then
-    planned+=([etcd_server.client_port]="${CLIENT_URL##*:}" [etcd_server.peer_port]="${PEER_URL##*:}")
-  fi
-  for key in "${!planned[@]}"; do
-    variable="PGEDGE_${key/./__}"
-    port=$(sed -n "s/^${variable^^}=//p" <<<"${environment}" | tail -n 1)
-    if [[ -z "${port}" && -f "${config}" ]]; then port=$(jq -Rsr "try fromjson.${key} | values" "${config}"); fi
-    if [[ -n "${port}" && "${port}" != "${planned["${key}"]}" ]]; then
-      die 78 "${subject} serves ${purpose_of["${key}"]} on port ${port}, not ${planned["${key}"]}" \
-        'correct the inventory, and compile again'
-    fi
-  done
-}
-
-# Prints the path on this host of a Control Plane container's configuration file, or nothing if there is none.
-get_config_path() {
-  local container="$1"
-  local path mounts
-  if [[ "${container}" != *'"-c'* && "${container}" != *'"--config-path'* ]]; then return 0; fi # avoids running jq
-  path=$(jq -r '.Args // [] | join("\n") | capture("(^|\n)(-c|--config-path)[=\n](?<path>[^\n]+)").path' <<<"${container}") || return
-  if [[ -z "${path}" ]]; then return 0; fi
-  mounts=$(jq -c '.Mounts // []' <<<"${container}") || return
-  map_container_paths "${mounts}" <<<"${path}"
-}
-
-# Succeeds if one of the given mount sources is the data directory, or a parent of it.
-has_mount_covering_data_dir() {
-  local sources="$1"
-  local data_dir source resolved
-  data_dir=$(realpath -m -- "${DATA_DIR}") || abort
-  while IFS= read -r source; do
-    resolved=$(realpath -m -- "${source:-/nonexistent}") || abort
-    if [[ "${data_dir}/" == "${resolved%/}/"* ]]; then return 0; fi
-  done <<<"${sources}"
-  return 1
-}
-
-# Stops this host's Control Plane and keeps it stopped, even across a reboot, until start_service.
-stop_service() {
-  # Change: docker service scale ${SERVICE}=0
-  run docker_retry service scale --detach "${SERVICE}=0"
-  wait_for "${DEADLINE_STOP}" "the tasks of ${SERVICE} to stop" 'run systemctl restart docker here' stopped cancel_pending_swarm_tasks
-  kill_control_plane_containers
-}
-
-# Scales the Control Plane's service to 0 again if it still has a scheduled task. Prints `scheduled` then, and otherwise
-# `stopped`. Swarm can miss a scale-down while it is replacing a task, and would start the new task 5 s later.
-cancel_pending_swarm_tasks() {
-  local tasks
-  tasks=$(docker_once service ps -q -f desired-state=running -f desired-state=ready "${SERVICE}") || return
-  if [[ -z "${tasks}" ]]; then
-    echo stopped
-  else
-    run docker_once service scale --detach "${SERVICE}=0" || return
-    echo scheduled
-  fi
-}
-
-# Kills the Control Plane's containers, because it ignores SIGTERM without quorum. That is safe: etcd survives crashes.
-kill_control_plane_containers() {
-  local containers id
-  containers=$(get_control_plane_containers)
-  # Change: docker kill <container> (of ${SERVICE})
-  for id in ${containers}; do run docker_once kill "${id}" || true; done # the container may have just exited
-  wait_for "${DEADLINE_STOP}" "the container of ${SERVICE} to stop" 'run systemctl restart docker here' \
-    stopped get_service_state
-}
-
-# Sets the label plan.recovery on this Swarm node, which tells other hosts that a recovery is in progress here.
-flag_recovery_in_progress() {
-  local recovery="$1"
-  local node
-  node=$(get_docker_info .Swarm.NodeID)
-  # Change: docker node update --availability active --label-add plan.recovery=<recovery> <node>
-  run docker_retry node update --availability active --label-add "plan.recovery=${recovery}" "${node}"
-}
-
-# == swarm/docker.sh
-
-# Runs a Docker command, and retries it on failure, because a Swarm is unreliable for a minute after it loses managers.
-# A command is not repeated if it has taken effect despite its error. A permanent error, such as "not found", ends the
-# script. Such errors are recognized by their text, because Docker has no separate exit status for them.
-docker_retry() {
-  local error_file="${SCRATCH}/docker-error.${BASHPID}" limit="${DEADLINE_SWARM}"
-  local output error deadline now spec_before LAST_STATE reported=''
-  # Allow more time for --constraint-add, which pins a service to a manager that has just joined. The join of a manager
-  # in another region can block changes to the Swarm for minutes.
-  if is_one_of --constraint-add "$@"; then limit="${DEADLINE_JOIN}"; fi
-  spec_before=$(get_spec_before_update "$@") || return
-  deadline=$(get_deadline "${limit}") || return
-  until { output=$(docker_once "$@"); } 2>"${error_file}"; do
-    error=$(tail -n 1 -- "${error_file}") || return
-    now=$(get_uptime) || return
-    if grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
-      die 75 "docker $* failed: ${error}" 'check docker info, then run this script again'
-    elif ((now >= deadline)); then
-      die_timed_out "docker $* failed: ${error:-no answer}" \
-        'check docker info, then run this script again; if Docker hangs: systemctl restart docker'
-    fi
-    if [[ -z "${reported}" ]]; then
-      info "Retrying docker ${*:1:2} for up to $((limit * ${WAIT_FACTOR:-1})) s: ${error:-no answer}"
-    fi
-    reported='yes'
-    # "Out of sequence" only means that the Swarm has changed the same object at that moment, which soon passes.
-    if [[ "${error}" == *'update out of sequence'* ]]; then sleep 0.2; else sleep 3; fi
-    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" 'run systemctl restart docker here' \
-      'done|repeatable' probe_docker_command_effect "${spec_before}" "$@"
-    if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
-  done
-  if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
-}
-
-# Runs a Docker command without retries, for probes. The timeout allows for Docker's 20 s wait for a Swarm leader.
-docker_once() { with_timeout 30 'docker' "$@"; }
-
-# Caches the output of "docker info" in DOCKER_INFO, because that command can take 20 s while the Swarm has no leader.
-load_docker_info() { DOCKER_INFO=$(docker_retry info --format '{{json .}}'); }
-
-# Prints a value from the cached output of "docker info". The argument is a jq filter.
-get_docker_info() {
-  local filter="$1"
-  jq -r "${filter} // empty" <<<"${DOCKER_INFO}"
-}
-
-# Prints the IDs of the running containers of this host's Control Plane.
-get_control_plane_containers() { docker_retry ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
-
-get_service_names() { docker_retry service ls --format '{{.Name}}'; }
-
-# Prints all Swarm nodes as a JSON array.
-get_swarm_nodes() {
-  local listing
-  local -a ids
-  listing=$(docker_retry node ls --quiet)
-  mapfile -t ids <<<"${listing}"
-  docker_retry node inspect "${ids[@]}"
-}
-
-# Prints `elected` if the Swarm has a leader, and otherwise `none`. Without a leader, "docker node ls" fails or hangs.
-probe_swarm_leader() {
-  local error status=0
-  local leaderless='does not have a leader|no elected cluster leader|deadline ?exceeded|code = (unavailable|canceled)'
-  local no_manager='not a swarm manager|swarm is encrypted|certificates have expired'
-  error=$(docker_once node ls --quiet 2>&1 >/dev/null) || status=$?
-  if ! has_valid_answer "^124 |^1 .*(${leaderless}|${no_manager})" "${status}" "${error}"; then
-    printf '%s\n' "${error}" >&2
-    return "${status}"
-  fi
-  if ((status == 0)); then echo elected; else echo none; fi
-}
-
-# == swarm/repetition.sh
-# Decides whether to retry a Docker command after a timeout, when the command may have taken effect anyway. Most
-# commands are safe to repeat. The exceptions are:
-# - service update --force, which would restart the service again
-# - service update --constraint-add, which would add a duplicate
-# - service update --mount-add, after which a lost server's service would never start when the server returns
-# - swarm leave, node update --label-rm, service create and service rm, which fail the second time
-
-# Prints a service's current spec if the arguments are a "docker service update" that must not run twice. Otherwise
-# prints nothing. If the update times out, the caller compares the specs to learn whether it has taken effect.
-get_spec_before_update() {
-  local unrepeatable='^service update (.* )?--(force|constraint-add|mount-add) '
-  if [[ "$*" =~ ${unrepeatable} ]]; then
-    docker_retry service inspect "${*: -1}" | jq -c '.[0].Spec'
-  fi
-}
-
-# Checks a Docker command that has reported a failure. Prints `done` if it has taken effect anyway, or `repeatable` if
-# it may be run again.
-probe_docker_command_effect() {
-  local spec_before="$1" command="${*:2}" target="${*: -1}"
-  local is_done='false' name
-  if [[ -n "${spec_before}" ]]; then
-    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old') || return
-  elif [[ "${command}" == 'swarm leave '* ]]; then
-    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"') || return
-  elif [[ "${command}" =~ ^node\ update\ --label-rm\ ([^ ]+) ]]; then
-    name="${BASH_REMATCH[1]}"
-    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null') || return
-  elif [[ "${command}" =~ ^service\ create\ .*--name\ ([^ ]+) ]]; then
-    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false) || return
-  elif [[ "${command}" == 'service rm '* ]]; then
-    is_done=$(probe_service_existence "${target}" false true) || return
-  fi
-  case "${is_done}" in
-    true) echo 'done' ;;
-    false) echo repeatable ;;
-    *) return 1 ;;
-  esac
-} 2>/dev/null
-
-# Checks whether a Swarm service exists, and prints the word `if_present` or `if_absent`. Fails if Docker cannot tell.
-probe_service_existence() {
-  local service="$1" if_present="$2" if_absent="$3"
-  local error
-  if error=$(docker_once service inspect "${service}" 2>&1 >/dev/null); then
-    echo "${if_present}"
-  elif [[ "${error,,}" == *'no such service'* ]]; then
-    echo "${if_absent}"
-  else
-    return 1
-  fi
 }
 
 # ==== 3. Cluster ======================================================================================================
@@ -930,6 +713,7 @@ probe_service_existence() {
 # Starts a standalone etcd on a data directory, and makes it etcdctl's endpoint. The size limits are those of the
 # Control Plane's embedded etcd. The peer port listens only on loopback, so no member of the old cluster can connect.
 # Returns 1 if etcd exits; get_etcd_fatal_error then says why.
+# Changes for its caller: lets etcd write to the given directory.
 start_temporary_etcd() {
   local log_file="$1" directory="$2" listen_url="$3" client_url="$4"
   local certificates="${ETCDCTL_CACERT%/*}" megabytes
@@ -959,37 +743,6 @@ start_temporary_etcd() {
   [[ "${LAST_STATE}" == 'ready' ]]
 }
 
-# Prints the state of the temporary etcd: starting, ready, exited, or denied (it rejects the password).
-probe_temporary_etcd() {
-  local error
-  if [[ ! -d "/proc/${ETCD_PID}" ]]; then
-    echo exited
-  elif ! is_listening "${ETCDCTL_ENDPOINTS}"; then
-    echo starting
-  elif error=$(etcdctl_within "$((DEADLINE_ETCD / 3 + 1))" get plan-recovery 2>&1); then
-    echo ready
-  elif is_login_denied "${error}"; then
-    echo denied
-  else
-    debug "${error}"
-    return 1
-  fi
-}
-
-# Succeeds if an error from etcdctl means a wrong user or password. The text has to be matched, because etcdctl has no
-# separate exit status for that.
-is_login_denied() {
-  local error="$1"
-  [[ "${error}" == *'authentication failed'* ]]
-}
-
-# Prints the first fatal error in the log of the temporary etcd, if there is one.
-get_etcd_fatal_error() {
-  local log_file="$1"
-  jq -nRr 'first(inputs | select(test("^(panic|fatal error): ")),
-    (fromjson? | objects | select(.level | IN("panic", "fatal")) | "\(.msg): \(.error // "")"))' "${log_file}"
-}
-
 # Exits unless damaged data is what made the temporary etcd fail. Other causes, such as low memory, end the script.
 require_etcd_error_about_data() {
   local failure="$1"
@@ -1009,6 +762,7 @@ require_etcd_error_about_data() {
 
 # Stops the temporary etcd with SIGKILL, because SIGTERM takes 7 s while watchers are connected. Killing etcd is safe,
 # because it is built to survive crashes.
+# Trusted: it signals only processes that this script has started.
 stop_temporary_etcd() {
   if [[ -z "${ETCD_PID:-}" ]]; then return 0; fi
   kill -KILL "${ETCD_PID}" || true
@@ -1016,15 +770,9 @@ stop_temporary_etcd() {
   ETCD_PID=''
 } 2>/dev/null
 
-get_snapshot_revision() {
-  local file="$1"
-  local report
-  report=$(with_timeout "${DEADLINE_TRANSFER}" etcdutl snapshot status -w json -- "${file}") || return
-  jq -ne 'input.revision | numbers' <<<"${report}"
-}
-
 # Restores a snapshot as a new cluster whose only member is this host. A random cluster token makes the cluster ID
 # differ from that of every earlier restore, even on a rebuilt machine.
+# Changes for its caller: creates the given directory.
 restore_snapshot() {
   local file="$1" directory="$2"
   local size cluster_token
@@ -1039,67 +787,7 @@ restore_snapshot() {
     --initial-cluster-token "${cluster_token}" "${options[@]}"
 }
 
-# == etcd-client.sh
-
-# Runs etcdctl with the default timeout.
-etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
-
-# Runs etcdctl with a timeout in seconds. On failure, saves etcdctl's arguments and the calling line numbers in a file.
-# exit_after_failed_query uses that file to name the failed request.
-etcdctl_within() {
-  local seconds="$1"
-  local limit status=0
-  seconds=$(add_time_for_name_lookup "${seconds}") || return
-  limit="$((seconds * ${WAIT_FACTOR:-1}))s"
-  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${limit}" --command-timeout "${limit}" "${@:2}" || status=$?
-  if ((status != 0)) && [[ -n "${SCRATCH:-}" ]]; then
-    printf '%s\n' "${BASH_LINENO[*]}" "${*:2}" >"${SCRATCH}/failed-etcd-request"
-  fi
-  return "${status}"
-}
-
-# Adds 10 s to a timeout if etcdctl's endpoint is a host name. The name lookup counts towards etcdctl's timeout, and
-# takes 5 s for each dead name server.
-add_time_for_name_lookup() {
-  local seconds="$1"
-  if [[ "${ETCDCTL_ENDPOINTS:-}" =~ //[0-9.-]*[A-Za-z][^/:]*:[0-9]+$ ]]; then seconds=$((seconds + 10)); fi
-  echo "${seconds}"
-}
-
-# Prints ID, PEER_URL, `voter` or `learner`, and NAME for each etcd member. A member that has never started has no name,
-# and is listed as a learner. This parses etcdctl's text output rather than JSON, because jq rounds 64-bit IDs.
-get_etcd_members() {
-  etcdctl_timed member list \
-    | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
-}
-
-# Prints the prefix of all the Control Plane's etcd keys (its etcd_key_root), which is usually empty. To find the
-# prefix, this searches for the key that ends in /hosts/HOST.
-get_etcd_key_prefix() {
-  local suffix="/hosts/${HOST}"
-  local key
-  key=$(etcdctl_timed get --keys-only "${suffix}") || return
-  if [[ -z "${key}" ]]; then
-    key=$(etcdctl_timed get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
-  fi
-  printf '%s\n' "${key%"${suffix}"}"
-}
-
-# Prints the Control Plane's value for an etcd key such as /databases/ID, or nothing. Decompresses large values.
-get_control_plane_etcd_value() {
-  local key="$1"
-  local root
-  root="${KEY_ROOT-$(get_etcd_key_prefix)}" || return
-  etcdctl_timed get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
-}
-
 # ==== 6. Quorum =======================================================================================================
-# Decides whether quorum is lost. A recovery never begins beside a cluster that can elect a leader. A server that does
-# not answer may only be cut off, so it does not count as lost unless the operator confirms that it is fenced.
-#
-# Sets: EXIT_HOOKS, HAS_WAITED, OPTIONS
-# State in $RUN_DIR: id
-# State in plan-recovery/, on disk or in etcd: leader-seen
 
 # == quorum.sh
 # Verifies that quorum is really lost, before a recovery creates a new cluster.
@@ -1140,133 +828,6 @@ require_no_newer_data_elsewhere() {
   done
 }
 
-# ==== 3. Cluster ======================================================================================================
-
-# == alarms.sh
-# etcd raises a CORRUPT alarm when its members have different data. The alarm has the faulty member's ID in decimal,
-# unless etcd cannot tell which member is faulty.
-
-# Prints the ID of a server's etcd member in decimal, as it appears in an alarm.
-get_decimal_member_id() {
-  local host="$1"
-  local id
-  id=$(get_etcd_members | awk -v name="${host}" '$4 == name "" { print $1 }')
-  [[ -n "${id}" ]] && printf '%u\n' "0x${id}"
-}
-
-# Succeeds if the output of "etcdctl alarm list" has a CORRUPT alarm that may be about the given member. If the member's
-# ID is unknown (empty), any CORRUPT alarm counts.
-may_member_be_corrupt() {
-  local member="$1" alarms="$2"
-  local alarm
-  while IFS= read -r alarm; do
-    if [[ "${alarm}" != *CORRUPT* ]]; then continue; fi
-    if [[ -z "${member}" || ! "${alarm}" =~ memberID:([1-9][0-9]*) || "${BASH_REMATCH[1]}" == "${member}" ]]; then
-      return 0
-    fi
-  done <<<"${alarms}"
-  return 1
-}
-
-# ==== 7. Archives =====================================================================================================
-# Opens and verifies backups, which may be encrypted, compressed or on a share that hangs. A backup is used only once
-# it is known to be complete and to belong to this cluster.
-
-# == archive.sh
-# Reading backups. An archive is a tar file that starts with manifest.json and ends with snapshot.db. A bare etcd
-# snapshot is a backup too, but contains no certificates or configuration.
-
-# Prints etcdutl's report on a snapshot, or etcdutl's error message if the snapshot is damaged. A crash counts as damage
-# too, because a damaged page can make etcd's database library panic or read beyond the end of the file.
-get_snapshot_status() {
-  local file="$1"
-  local header='invalid database|file size too small|checksum error|version mismatch'
-  local content='integrity check failed|nil bucket|bucket key iteration|panic: |unexpected fault address'
-  get_output_allowing_failure "^[12] .*(${header}|${content})" \
-    with_timeout "${DEADLINE_TRANSFER}" etcdutl snapshot status -w json -- "${file}"
-}
-
-# ==== 5. State ========================================================================================================
-
-# == run-directory.sh
-# Each recovery has a directory on each host, RUN_DIR. These functions choose it and create it.
-
-# Succeeds if the named file exists in RUN_DIR. To learn how far a recovery has come, use get_recovery_state instead.
-has_recovery_file() {
-  local name="$1"
-  [[ -e "${RUN_DIR}/${name}" ]]
-}
-
-# Prints a new ID for the recovery in RUN_DIR. The ID has a random suffix because the directory's name, PLAN-N, is not
-# unique: a rebuilt machine counts from 1 again.
-generate_recovery_id() {
-  local random
-  random=$(openssl rand -hex 6)
-  echo "${RUN_DIR##*/}.${PLAN_FAMILY}${random}"
-}
-
-# Begins a recovery in RUN_DIR under a new ID, or continues the one that has already begun there.
-begin_or_resume_recovery() {
-  if has_recovery_file id; then RECOVERY_ID=$(<"${RUN_DIR}/id"); else RECOVERY_ID=$(generate_recovery_id); fi
-  create_recovery_dir
-}
-
-# Succeeds if RUN_DIR belongs to the recovery RECOVERY_ID, and that recovery has not been abandoned.
-is_recovery_dir_current() {
-  has_recovery_file id && [[ "$(<"${RUN_DIR}/id")" == "${RECOVERY_ID}" ]] && ! is_recovery_abandoned
-}
-
-# Creates RUN_DIR for the recovery RECOVERY_ID, unless it already belongs to that recovery. Marks all earlier recoveries
-# on this host as superseded, so that they can no longer be resumed or rolled back.
-create_recovery_dir() {
-  local directory suffix
-  if is_recovery_dir_current; then return; fi
-  if has_recovery_file id; then
-    suffix=$(openssl rand -hex 4)
-    run mv -T -- "${RUN_DIR}" "${RUN_DIR}.earlier.${suffix}"
-  fi
-  for directory in plan-recovery/*-*; do # avoids snapshots/, which may be a network mount that hangs
-    if [[ "${directory}" != "${RUN_DIR}" && (-e "${directory}/id" || -d "${directory}/before") ]]; then
-      RUN_DIR="${directory}" record_step_once superseded
-    fi
-  done
-  run mkdir -p -- "${RUN_DIR}"
-  run write_file "${RUN_DIR}/id" <<<"${RECOVERY_ID}"
-}
-
-# ==== 3. Cluster ======================================================================================================
-
-# == members.sh
-
-# Calls one of etcd's HTTP endpoints. These work without quorum, because they need only a client certificate. etcdctl
-# fails without quorum, because it must log in, and a login needs quorum.
-etcd_http_request() {
-  local seconds="$1"
-  http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
-}
-
-# Asks the etcd member at a client URL whether it has a leader. Prints yes, no, or silent if there is no usable answer.
-probe_etcd_has_leader() {
-  local client_url="$1" seconds="${2:-2}"
-  local health
-  health=$(etcd_http_request "${seconds}" "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") \
-    || is_http_or_network_error || return
-  case "${health}" in
-    *'"health":"true"'*) echo yes ;;
-    *'RAFT NO LEADER'*) echo no ;;
-    *) echo silent ;;
-  esac
-}
-
-# Prints the other servers that were in the given state when they were last probed.
-get_other_servers_in_state() {
-  local state="$1"
-  local host
-  for host in "${OTHER_SERVERS[@]}"; do
-    if [[ "${STATE_OF["${host}"]:-}" == "${state}" ]]; then echo "${host}"; fi
-  done | paste -sd ' '
-}
-
 # ==== 9. Restore ======================================================================================================
 
 # == backups.sh
@@ -1291,43 +852,6 @@ require_no_newer_backup() {
   done <<<"${backups}"
 }
 
-# ==== 5. State ========================================================================================================
-
-# == steps.sh
-# The record of finished steps: the file `steps` in a recovery's directory. It lets an interrupted script continue.
-# Each line is `STEP TIME [RESULT]`, or `STEP forgotten` if the step has to run again. A later line replaces an earlier
-# one. A script that finishes is recorded under the name of its job, such as `restore`.
-
-# Adds a step to the record, with an optional result.
-record_step() {
-  local name="$1" result="${2:-}"
-  local now
-  now=$(date +%s)
-  run append_line "${RUN_DIR}/steps" "${name} ${now}${result:+ ${result}}"
-}
-
-# Adds a step to the record, unless it is there already.
-record_step_once() {
-  local name="$1"
-  if ! has_recorded_step "${name}"; then record_step "${name}"; fi
-}
-
-# Withdraws the given steps from the record, so that they run again.
-forget_steps() {
-  local name
-  for name in "$@"; do
-    if has_recorded_step "${name}"; then run append_line "${RUN_DIR}/steps" "${name} forgotten"; fi
-  done
-}
-
-# Succeeds if the record has the given step.
-has_recorded_step() {
-  local name="$1"
-  local -A RECORDED
-  load_step_record || abort
-  [[ -n "${RECORDED["${name}"]:-}" ]]
-}
-
 # ==== 8. Swarm ========================================================================================================
 # Gives the Swarm a leader again or creates a new one, and brings the other hosts back into it. A rollback restores
 # etcd's data, but does not undo these changes to the Swarm.
@@ -1336,19 +860,6 @@ has_recorded_step() {
 
 # == images.sh
 # Makes sure that container images are available, even without a registry or with pulls disabled. See no-registry.md.
-
-has_image() {
-  local image="$1"
-  is_successful '^1 .*(no such (image|object)|invalid reference)' retry_once docker_once image inspect "${image}"
-}
-
-# Prints the image of this host's latest Control Plane container, or nothing if there is no container. This also works
-# on a Swarm worker.
-probe_control_plane_image() {
-  local id
-  id=$(docker_once ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}") || return
-  if [[ -n "${id}" ]]; then docker_once inspect --format '{{.Config.Image}}' "${id}"; fi
-}
 
 # Tags the Control Plane's image on this machine, so that its service can start without a registry. The service then
 # needs a local image named NAME:TAG. But Swarm pulls images by digest, which leaves them untagged. If tagging fails,
@@ -1385,16 +896,6 @@ tag_image() {
   fi
 }
 
-# ==== 4. Service ======================================================================================================
-
-# == swarm/registry.sh
-
-# Succeeds if an image reference has a tag. A colon before the last slash belongs to the registry's port.
-has_image_tag() {
-  local name="${1%@*}"
-  [[ "${name##*/}" == *:* ]]
-}
-
 # ==== 9. Restore ======================================================================================================
 
 # == restore.sh
@@ -1411,25 +912,24 @@ stage_restored_data() {
   run mv -T -- "${staging}" "${RUN_DIR}/new"
 }
 
-# ==== 6. Quorum =======================================================================================================
+# ==== 5. State ========================================================================================================
 
-# == stale-plan.sh
-# Stops phases 1 to 4 if the restore plan no longer fits. Each phase begins by running check.sh, which is read-only.
+# == set-aside.sh
+# A recovery deletes no data. It moves the old files into the directory RUN_DIR/before, so a rollback can put them back.
 
-# Exits if this host's etcd has a leader again. Saving a large snapshot takes minutes, and a returning server may have
-# restored quorum meanwhile. If the local etcd does not answer, this checks the fenced servers instead. It exits if any
-# of them is back, because that server may have restored quorum.
-require_local_etcd_still_leaderless() {
-  local has_leader absent host listening
-  local -a peer_urls=()
-  has_leader=$(probe_etcd_has_leader "${CLIENT_URL}")
-  if [[ "${has_leader}" == 'yes' ]]; then
-    die 78 "${HOST} has an etcd leader again: quorum is not lost" 'start the hosts that are still down'
-  elif [[ "${has_leader}" == 'silent' ]]; then
-    absent=$(get_other_servers_in_state unreachable)
-    for host in ${absent}; do peer_urls+=("${PEER_URL_OF["${host}"]}"); done
-    listening=$(get_listening_endpoints 0.3 "${peer_urls[@]}")
-    if [[ -n "${listening}" ]]; then exit_for_stale_plan "a fenced server is listening at ${listening%%$'\n'*}"; fi
+# Sets the owner of a restored directory. If the inventory names no owner, copies the owner, mode and SELinux label from
+# the original etcd directory.
+set_restored_data_owner() {
+  local directory="$1"
+  local original
+  original=$(get_original_data_dir)
+  # Change: {chown,chmod,chcon} ... ${directory} (gives the restored data its owner and permissions)
+  if [[ "${OWNER}" != 'reference' ]]; then
+    run chown -R "${OWNER}" -- "${directory}"
+  elif [[ -e "${original}" ]]; then
+    run chown -R --reference="${original}" -- "${directory}"
+    run chmod --reference="${original}" -- "${directory}"
+    if [[ -e /sys/fs/selinux/enforce ]]; then run chcon -R --reference="${original}" -- "${directory}"; fi
   fi
 }
 
@@ -1533,15 +1033,6 @@ mute_gossip() {
   if run ip rule add pref 1 ipproto udp sport 7946 blackhole; then HAS_MUTED_GOSSIP='yes'; fi
 }
 
-# Succeeds if the kernel supports routing rules that match a port. Before 4.17, Linux ignores a rule's protocol and
-# port, and would drop every packet.
-has_port_routing_rule_support() {
-  local release
-  release=$(uname -r) || abort
-  [[ "${release}" =~ ^([0-9]+)\.([0-9]+) ]] || return
-  ((BASH_REMATCH[1] > 4 || (BASH_REMATCH[1] == 4 && BASH_REMATCH[2] >= 17)))
-}
-
 # Removes the routing rule that mute_gossip has added, so that Docker's gossip reaches the other Swarm nodes again.
 unmute_gossip() {
   if ! is_gossip_muted; then return 0; fi
@@ -1550,83 +1041,87 @@ unmute_gossip() {
   HAS_MUTED_GOSSIP='no'
 }
 
-# Succeeds if the routing rule that drops Docker's gossip is in place. Asks the kernel even if this script has not added
-# the rule, because a killed script may have left it behind.
-is_gossip_muted() {
-  local rules
-  if [[ "${HAS_MUTED_GOSSIP:-}" == 'yes' ]]; then return 0; fi
-  rules=$(get_output_allowing_failure 'dump terminated|not supported|does not take any arguments' ip rule list pref 1) || abort
-  [[ "${rules}" == *7946*blackhole* ]]
-}
-
 # ==== 4. Service ======================================================================================================
+# This machine's identity and credentials, and how its Control Plane is stopped and started. Each orchestrator has its
+# own version of these functions, and a script has only one, so later modules need not tell them apart.
+#
+# Sets: DOCKER_INFO, ETCDCTL_CACERT, ETCDCTL_CERT, ETCDCTL_KEY, ETCDCTL_USER
 
-# == swarm/describe-planned-container.jq
+# == swarm/service.sh
 
-# Converts the output of "docker service inspect" to the fields that "docker inspect" would print for its container.
-# A service refers to a volume only by name, so this assumes that the volume is under /var/lib/docker/volumes.
-jq_describe_planned_container() {
-  jq '
-    .[0].Spec.TaskTemplate.ContainerSpec
-    | {
-        Args: (.Command[1:] + .Args),
-        Config: {Env: (.Env // [])},
-        Mounts: [.Mounts[]? | select(.Source) | {
-          Source: (if .Type == "volume" then "/var/lib/docker/volumes/\(.Source)/_data" else .Source end),
-          Destination: .Target
-        }]
-      }' "$@"
+# Exits unless a container has the inventory's data directory and ports. The argument is its JSON from "docker inspect".
+require_container_matches_inventory() {
+  local container="$1"
+  local sources environment config
+  sources=$(jq -r '.Mounts[].Source' <<<"${container}")
+  if [[ "${sources}" != *'{{'* ]] && ! has_mount_covering_data_dir "${sources}"; then # skip paths with a Swarm template
+    die 78 "${SERVICE} does not mount ${DATA_DIR}, only: ${sources}" 'correct the inventory, and compile again'
+  fi
+  environment=$(jq -r '.Config.Env[]' <<<"${container}")
+  require_data_dir_matches_inventory "${container}" "${environment}"
+  config=$(get_config_path "${container}")
+  require_ports_match_inventory "${SERVICE}" "${environment}" "${config}"
 }
 
-# == swarm/installation.sh
-# How the Control Plane is installed on this host: its version and the files that it reads.
-
-# Translates paths inside a container, read from standard input, to paths on this host, using the container's mounts.
-map_container_paths() {
-  local mounts="$1"
-  jq -Rr --argjson mounts "${mounts}" '. as $path
-    | $mounts | map(select(.Destination as $target | "\($path)/" | startswith("\($target)/")))
-    | max_by(.Destination | length) | values | .Source + $path[(.Destination | length):]'
+# Exits if PGEDGE_DATA_DIR differs from the inventory's data directory. Checking the mounts is not enough: the data may
+# have moved within a mounted parent directory, and left an old copy at the inventory's path.
+require_data_dir_matches_inventory() {
+  local container="$1" environment="$2"
+  local path mounts actual planned
+  path=$(sed -n 's/^PGEDGE_DATA_DIR=//p' <<<"${environment}" | tail -n 1)
+  if [[ "${path}" != /* || "${path}" == "${DATA_DIR}" ]]; then return 0; fi
+  mounts=$(jq -c .Mounts <<<"${container}")
+  path=$(map_container_paths "${mounts}" <<<"${path}")
+  if [[ -z "${path}" || "${path}" == *'{{'* ]]; then return 0; fi
+  actual=$(realpath -m -- "${path}")
+  planned=$(realpath -m -- "${DATA_DIR}")
+  if [[ "${actual}" != "${planned}" ]]; then
+    die 78 "${SERVICE} keeps its data in ${path}, not in ${DATA_DIR}" 'correct the inventory, and compile again'
+  fi
 }
 
-# == swarm/power-cut.sh
-
-# Exits if a service's node.hostname constraint does not match this machine, because Swarm would not start the service
-# here. That happens when a machine is renamed. The argument is the output of "docker service inspect".
-require_placement_matches_host() {
-  local service="$1"
-  local constraints
-  if [[ "${service}" != *node.hostname* ]]; then return 0; fi
-  constraints=$(jq -r '.[0].Spec.TaskTemplate.Placement.Constraints[]?' <<<"${service}")
-  require_hostname_constraints_met "${constraints}"
+# Stops this host's Control Plane and keeps it stopped, even across a reboot, until start_service.
+stop_service() {
+  # Change: docker service scale ${SERVICE}=0
+  run docker_retry service scale --detach "${SERVICE}=0"
+  wait_for "${DEADLINE_STOP}" "the tasks of ${SERVICE} to stop" 'run systemctl restart docker here' stopped cancel_pending_swarm_tasks
+  kill_control_plane_containers
 }
 
-# Exits if a node.hostname placement constraint does not match this machine's host name. Like Swarm, this ignores case.
-require_hostname_constraints_met() {
-  local constraints="$1"
-  local constraint wanted current node DOCKER_INFO="${DOCKER_INFO:-}"
-  if [[ -z "${DOCKER_INFO}" ]]; then load_docker_info; fi
-  current=$(get_docker_info .Name)
+# Scales the Control Plane's service to 0 again if it still has a scheduled task. Prints `scheduled` then, and otherwise
+# `stopped`. Swarm can miss a scale-down while it is replacing a task, and would start the new task 5 s later.
+# Changes for its caller: scales the service to 0.
+cancel_pending_swarm_tasks() {
+  local tasks
+  tasks=$(docker_once service ps -q -f desired-state=running -f desired-state=ready "${SERVICE}") || return
+  if [[ -z "${tasks}" ]]; then
+    echo stopped
+  else
+    run docker_once service scale --detach "${SERVICE}=0" || return
+    echo scheduled
+  fi
+}
+
+# Kills the Control Plane's containers, because it ignores SIGTERM without quorum. That is safe: etcd survives crashes.
+kill_control_plane_containers() {
+  local containers id
+  containers=$(get_control_plane_containers)
+  # Change: docker kill <container> (of ${SERVICE})
+  for id in ${containers}; do run docker_once kill "${id}" || true; done # the container may have just exited
+  wait_for "${DEADLINE_STOP}" "the container of ${SERVICE} to stop" 'run systemctl restart docker here' \
+    stopped get_service_state
+}
+
+# Sets the label plan.recovery on this Swarm node, which tells other hosts that a recovery is in progress here.
+flag_recovery_in_progress() {
+  local recovery="$1"
+  local node
   node=$(get_docker_info .Swarm.NodeID)
-  while IFS= read -r constraint; do
-    if [[ ! "${constraint// /}" =~ ^node\.hostname==(.+) ]]; then continue; fi
-    wanted="${BASH_REMATCH[1]}"
-    if [[ "${wanted,,}" == "${current,,}" ]]; then continue; fi
-    die 78 "${SERVICE} is constrained to the host name ${wanted}, but this machine is called ${current}, so it would not start" \
-      "run hostnamectl set-hostname ${wanted}; systemctl restart docker. Or, if the Swarm has a leader, keep the name and run: docker service update --detach --constraint-rm ${constraint@Q} --constraint-add node.id==${node} ${SERVICE}; then run this script again"
-  done <<<"${constraints}"
+  # Change: docker node update --availability active --label-add plan.recovery=<recovery> <node>
+  run docker_retry node update --availability active --label-add "plan.recovery=${recovery}" "${node}"
 }
 
 # == swarm/start-guard.sh
-
-# Prints each given host that has a Swarm service. A removed host may have none, because its service can be deleted.
-get_hosts_with_swarm_service() {
-  local existing host
-  existing=$(get_service_names)
-  for host in "$@"; do
-    if is_listed "${SERVICE_OF["${host}"]}" "${existing}"; then echo "${host}"; fi
-  done
-}
 
 # Stops the Control Planes of the given hosts, by scaling their Swarm services to 0.
 scale_down_hosts() {
@@ -1638,608 +1133,132 @@ scale_down_hosts() {
   if ((${#scales[@]} > 0)); then run docker_retry service scale --detach "${scales[@]}"; fi
 }
 
-# ==== 5. State ========================================================================================================
+# ==== 1. Base =========================================================================================================
 
-# == phases.sh
-# Lets phases 2 to 4 verify that nothing has changed since phase 1. For that, phase 1 ends by saving a checkpoint: the
-# restore plan's checksum, the uptime, and a digest of the original etcd data.
+# == heartbeat.sh
+# Prints "Still working" whenever a script has printed nothing for a while, so that it does not appear to hang.
 
-# Saves what phases 2 to 4 check later: the restore plan's checksum, the uptime, and the original data's digest.
-save_phase_1_checkpoint() {
-  local original digest uptime
-  original=$(get_original_data_dir)
-  digest=$(get_data_digest "${original}")
-  uptime=$(get_uptime)
-  record_step prepare "${RESTORE[checksum]} ${uptime} ${digest}"
-  # Earlier releases saved this information in plan-recovery/seal. Delete that file, which is now out of date.
-  if [[ -e plan-recovery/seal ]]; then run rm -- plan-recovery/seal; fi
-}
-
-# #### Checks ##########################################################################################################
-
-# ==== 5. State ========================================================================================================
-
-# == restore-plan.sh
-# The restore plan lists everything that phases 1 to 4 will do. check.sh writes it, and phase 1 stores it in RUN_DIR.
-
-# Exits unless the restore plan is intact, and was made for this host with this bundle. Reads that plan into RESTORE.
-load_restore_plan() {
-  local file="$1" fix="$2"
-  local fields checksum name value
-  declare -gA RESTORE=()
-  if [[ ! -f "${file}" ]]; then die 78 "the restore plan ${file} does not exist" "${fix}"; fi
-  fields=$(get_output_allowing_failure '^[25] .*(jq: error|parse error)' jq_read_restore_plan -nrcS "${file}")
-  checksum=$(sha256sum <<<"${fields%%$'\n'*}")
-  while read -r name value; do RESTORE["${name:-none}"]="${value}"; done <<<"${fields#*$'\n'}"
-  if [[ "${RESTORE[format]:-} ${RESTORE[checksum]:-}" != "restore-plan/1 ${checksum%% *}" ]]; then
-    die 78 "${file} is damaged, has been edited, or is not a restore plan" "${fix}"
-  elif [[ "${RESTORE[recoveryHost]}" != "${HOST}" ]]; then
-    die 78 "${file} is a restore plan for ${RESTORE[recoveryHost]}, not ${HOST}" "${fix}"
-  elif [[ "${RESTORE[bundle]}" != "${PLAN}" ]]; then
-    die 78 "${file} was made with another bundle" "use that bundle, or ${fix}"
-  fi
-}
-
-# Exits unless any file named by --save-plan can be created, or is empty. Somebody may have approved an earlier plan there.
-require_writable_plan_file() {
-  local file="${OPTIONS['--save-plan']:-}"
-  if [[ -z "${file}" ]]; then
-    return 0
-  elif [[ ! -e "${file}" ]]; then
-    if [[ ! -d "${file%/*}/" || ! -w "${file%/*}/" ]]; then
-      die 64 "cannot create ${file}" 'give --save-plan a file in a writable directory'
+# Prints "Still working" after every 15 s of silence. Reads events from standard input: `output` resets the timer,
+# `step TITLE` names a step that is not on the screen, and `question PID` pauses the notices during a prompt. If the SSH
+# session drops during a prompt, this kills the prompting process, so that the script releases its lock.
+# Trusted: it signals only the process of this script that waits at a prompt.
+print_still_working_notices() {
+  local event last='output' step='' silent=0 status
+  while kill -0 "$$"; do
+    status=0
+    read -rt 15 event || status=$?
+    if ((status == 0)) && [[ "${event}" == 'step '* ]]; then
+      step=": ${event#step }"
+    elif ((status == 0)); then
+      last="${event}" silent=0
+    elif ((status <= 128)); then
+      break # the script has exited
+    elif [[ "${last}" == 'output' ]] && kill -0 "$$"; then
+      silent=$((silent + 15))
+      print_line "Still working (${silent} s)${step}"
+    elif [[ "${last}" == 'question '* ]] && has_session_dropped; then
+      kill "${last#question }" || true
     fi
-  elif [[ ! -f "${file}" || -s "${file}" ]]; then
-    die 64 "${file} exists already" 'give --save-plan another file name'
-  fi
-}
-
-# Copies a restore plan to the file that --save-plan names.
-save_restore_plan() {
-  local plan="$1"
-  cat -- "${plan}" >"${OPTIONS['--save-plan']}"
-}
-
-# Succeeds if the restore plan includes the given step.
-is_planned() {
-  local step="$1"
-  is_listed "${step}" "${RESTORE[steps]}"
-}
-
-# Exits unless the restore plan is from this boot, and has not expired. It expires an hour after `event`, which is the
-# check or phase 1. `since` is the system's uptime at that event, and `fix` is the advice for the error message.
-require_unexpired_plan() {
-  local event="$1" since="$2" fix="$3"
-  local uptime
-  uptime=$(get_uptime)
-  if [[ "${RESTORE[boot]}" != "$(</proc/sys/kernel/random/boot_id)" ]]; then
-    die 78 "this machine has rebooted since ${event}" "${fix}"
-  elif ((uptime - since >= 3600)); then
-    die 78 "the restore plan has expired: ${event} ran more than an hour ago" "${fix}"
-  fi
-}
-
-# == run-directory.sh
-
-# Tells the operator that this script has nothing left to do, and exits with status 0.
-exit_already_done() {
-  if [[ -n "${PLAN_SCRATCH:-}" ]]; then exit 0; fi # the calling phase prints the message
-  if is_run_by_recover_sh; then info 'Already done'; else info "Already done. Next: ${NEXT}"; fi
-  exit 0
-}
-
-# Succeeds if this bundle may continue the recovery with the given ID. The recovery must have begun on RECOVERY_HOST,
-# with this bundle or with one that differs only in its timeouts. Such bundles have different IDs (PLAN), so they are
-# recognized by PLAN_FAMILY: a digest that ignores timeouts, and is part of every new recovery ID.
-is_recovery_of_this_bundle() {
-  local recovery_id="$1"
-  [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ ]] \
-    || [[ "${recovery_id}" =~ ^"${CLUSTER}-${RECOVERY_HOST}"-[0-9a-f]+-[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
-}
-
-# Lets a bundle that was recompiled with other timeouts continue the current recovery. Sets PLAN, this bundle's ID, to
-# the ID of the bundle that began the recovery, because the recovery's directory is named after that ID.
-use_bundle_id_of_current_recovery() {
-  local directory
-  directory=$(get_current_recovery_dir plan-recovery)
-  if [[ "${directory}" =~ -[0-9]+$ ]] && is_recovery_of_this_bundle "$(<"${directory}/id")"; then
-    directory="${directory##*/}"
-    PLAN="${directory%-*}"
-  fi
-}
-
-# == progress.sh
-# Works out how far a recovery has come on this host, from its record of finished steps.
-# Two facts count even if the record lacks them: the original data has been set aside, and the start guard is open. A
-# power cut can come between a change and its line in the record, and the record may have been deleted by accident.
-
-# Prints the state of the recovery in a directory. That is its stage (see get_recovery_stage), or one of these:
-#   quorum-intact   the recovery only replaces hosts of a cluster that has kept its quorum, so nothing was restored
-#   superseded      a later recovery has begun
-#   rolling-back    a rollback has begun
-#   rolled-back     the rollback has finished
-get_recovery_state() {
-  local RUN_DIR="$1"
-  local -A RECORDED
-  load_step_record || return
-  if [[ -n "${RECORDED['quorum-intact']:-}" ]]; then
-    echo quorum-intact
-  elif [[ -n "${RECORDED[superseded]:-}" ]]; then
-    echo superseded
-  elif [[ -n "${RECORDED[undo]:-}" || "${RUN_DIR##*/}" == *.undone* ]]; then
-    echo rolled-back
-  elif [[ -e "${RUN_DIR}/undone" ]]; then
-    echo rolling-back
-  else
-    get_recovery_stage "${RUN_DIR}"
-  fi
-}
-
-# Prints the furthest stage that the recovery in a directory has reached, even if it was rolled back or superseded.
-#   on the recovery host   none, begun, restored, started (the restored cluster may have accepted writes), finished
-#   on any other host      none, begun, cleared (the host has set its old etcd data aside), rejoined
-get_recovery_stage() {
-  local RUN_DIR="$1"
-  local -A RECORDED
-  load_step_record || return
-  if [[ -n "${RECORDED[verify]:-}" ]]; then
-    echo finished
-  elif [[ -n "${RECORDED[started]:-}${RECORDED[start]:-}" ]] || has_allowed_restored_etcd_start "${RUN_DIR}"; then
-    echo started
-  elif [[ -n "${RECORDED[reattach]:-}${RECORDED[join]:-}" ]] \
-    || [[ -n "${RECORDED['client-clear']:-}${RECORDED['client-restart']:-}" ]]; then
-    echo rejoined
-  elif [[ -n "${RECORDED[cleared]:-}" ]]; then
-    echo cleared
-  elif [[ -n "${RECORDED[restore]:-}${RECORDED[rewrite]:-}" || -e "${RUN_DIR}/before/etcd" ]]; then
-    echo restored
-  elif [[ -n "${RECORDED[prepare]:-}" ]] || has_any_file "${RUN_DIR}"/{id,before}; then
-    echo begun
-  else
-    echo none
-  fi
-}
-
-# Succeeds if this is the recovery host, and phase 4 has allowed its Control Plane to start. Two things must exist:
-#   joined/RECOVERY_ID   the directory that the start guard requires. Phase 4 creates it, but so does a rejoining host
-#   source               a file that only the recovery host has
-has_allowed_restored_etcd_start() {
-  local directory="$1"
-  [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
-}
-
-# Prints the directory of the latest recovery under plan-recovery/, whichever bundle began it, or nothing. Recoveries
-# are compared by modification time, because their numbers restart at 1 on a rebuilt recovery host.
-get_current_recovery_dir() {
-  local parent="$1"
-  local RUN_DIR current=''
-  local -A RECORDED
-  for RUN_DIR in "${parent}"/*-[0-9]*; do # avoids snapshots/, which may be a network mount that hangs
-    if [[ ! -e "${RUN_DIR}/id" ]]; then continue; fi
-    load_step_record || return
-    if [[ -n "${RECORDED[superseded]:-}" ]]; then continue; fi
-    if [[ -z "${current}" || "${RUN_DIR}/id" -nt "${current}/id" ]]; then current="${RUN_DIR}"; fi
-  done
-  printf '%s\n' "${current}"
-}
-
-# Succeeds if the recovery in RUN_DIR is in one of these states.
-is_recovery_in_state() {
-  local state
-  state=$(get_recovery_state "${RUN_DIR}") || abort
-  is_one_of "${state}" "$@"
-}
-
-# Succeeds if the recovery in RUN_DIR cannot be continued: it was rolled back or superseded, or restored nothing.
-is_recovery_abandoned() { is_recovery_in_state rolling-back rolled-back superseded quorum-intact; }
-
-# Succeeds if the furthest stage that the current recovery has reached, such as `restored`, is one of the arguments.
-has_recovery_stage() {
-  local stage
-  stage=$(get_recovery_stage "${RUN_DIR}") || abort
-  is_one_of "${stage}" "$@"
-}
-
-has_started_restored_cluster() { has_recovery_stage started finished; }
-
-# == steps.sh
-
-# Reads the record in RUN_DIR into RECORDED, which maps each step to `TIME [RESULT]`. The caller declares that array.
-load_step_record() {
-  local name='' entry
-  RECORDED=()
-  load_steps_of_earlier_release || return
-  if [[ ! -e "${RUN_DIR}/steps" ]]; then return 0; fi
-  # bash takes a read error for the end of the file, so cat has to tell the two apart.
-  if ! read -r _ 2>/dev/null <"${RUN_DIR}/steps"; then cat -- "${RUN_DIR}/steps" >/dev/null || return; fi
-  while read -r name entry || [[ -n "${name}" ]]; do
-    case "${entry}" in
-      '') ;; # a power cut has torn this line
-      [0-9]*) RECORDED["${name}"]="${entry}" ;;
-      *) RECORDED["${name}"]='' ;;
-    esac
-  done <"${RUN_DIR}/steps"
-}
-
-# Earlier releases left one file for each step, such as 05-remove-host-2-on-host-1.sh.done. Adds those steps to RECORDED.
-load_steps_of_earlier_release() {
-  local file name
-  local -A new_name_of=([clear]='client-clear' [restart]='client-restart' ['start-clients']='clients'
-    [returned]='reattach' [closed]='verify')
-  for file in "${RUN_DIR}"/{*.sh.done,started,cleared,joining,returned,closed,superseded,quorum-intact} \
-    "${RUN_DIR}"/{new-machine,new-node,deploying,from-backup}; do
-    if [[ ! -e "${file}" ]]; then continue; fi
-    name="${file##*/}"
-    if [[ "${name}" =~ ^([0-9]+-)?(.+)-on-"${HOST:-}"\.sh\.done$ ]]; then name="${BASH_REMATCH[2]}"; fi
-    RECORDED["${new_name_of["${name}"]:-${name}}"]=$(get_modification_time "${file}") || return
   done
 }
 
-# == read-restore-plan.jq
+# == tools.sh
 
-# Converts a restore plan into lines for bash. Line 1 is the plan without its checksum, so that the caller
-# can recompute the checksum. Each further line is NAME VALUE, for a field that the phases use.
-jq_read_restore_plan() {
-  jq '
-    [inputs] | select(length == 1)[0]
-    | del(.checksum), ({checksum, format, steps, fence, survivors} + .promotion + .facts.options
-      + (.facts | {recoveryHost: .host, bundle, recovery, boot, uptime, addresses, fileRevision: .data.fileRevision})
-      + {decisions: [.facts.decisions | to_entries[] | "\(.key)=\(.value)"]}
-      + (.facts.backup | {backupFile: .file, backupRevision: .revision, backupMember: .member})
-      + (.facts.orchestrator | del(.settings))
-      + (.facts.servers | map({"server:\(.id)": [.state, .revision // "unknown"]}) | add)
-      | to_entries[] | select(.value) | "\(.key) \([.value] | flatten | map(tostring) | join(" "))")' "$@"
-}
+# Puts the tools that ship in the bundle first in PATH, after verifying their checksums, and sets BUNDLED_TOOLS_DIR.
+# Trusted: it puts only the reviewed tools in PATH.
+use_bundled_tools() {
+  local architecture expected folder
+  if ((${#BUNDLED_TOOLS[@]} == 0)); then return; fi
+  architecture=$(uname -m)
+  architecture="${architecture/#x86_64/amd64}"
+  architecture="${architecture/#aarch64/arm64}"
+  expected=$(printf '%s\n' "${BUNDLED_TOOLS[@]}" | grep "  ${architecture}/") || expected=''
 
-# == phases.sh
-
-# Sets APPLIED_PLAN, APPLIED_UPTIME and ORIGINAL_DIGEST from what phase 1 saved. They are empty if it has not finished.
-# shellcheck disable=SC2034  # no script reads all of these
-load_phase_1_checkpoint() {
-  local -A RECORDED
-  load_step_record
-  read -r _ APPLIED_PLAN APPLIED_UPTIME ORIGINAL_DIGEST <<<"${RECORDED[prepare]:-}"
-}
-
-# ==== 6. Quorum =======================================================================================================
-
-# == stale-plan.sh
-
-# Runs check.sh with the given options, and exits if it fails.
-run_check() {
-  EXIT_HOOKS+=(record_old_cluster_leader)
-  run_script_for_phase check.sh --host "${HOST}" "$@" >&3
-}
-
-# Runs when a phase exits. If check.sh has seen the old cluster with a leader, saves that evidence of a network partition
-# with the revision of this host's etcd data. The operator may power that leader off, and no later probe would see it.
-# A dry run saves it only if its restore plan may be applied later: with --save-plan, or under an interactive recover.sh.
-record_old_cluster_leader() {
-  local revision=''
-  if [[ -e "${SCRATCH}/leader-seen" ]]; then revision=$(<"${SCRATCH}/leader-seen"); fi
-  if [[ -z "${revision}" ]]; then return 0; fi
-  if is_dry_run && [[ -z "${OPTIONS['--save-plan']:-}" ]] && ! can_prompt_operator; then return 0; fi
-  run mkdir -p -- plan-recovery
-  run write_file plan-recovery/leader-seen <<<"${revision}"
-}
-
-# Exits unless two runs of check.sh have found the same situation. The arguments are the restore plans of both runs.
-require_unchanged_situation() {
-  local old_plan="$1" new_plan="$2"
-  local change
-  change=$(jq_compare_facts -nr "${old_plan}" "${new_plan}")
-  if [[ -n "${change}" ]]; then exit_for_stale_plan "${change}"; fi
-}
-
-# Exits because the restore plan is out of date. An interactive recover.sh then makes a new plan for confirmation.
-exit_for_stale_plan() {
-  local change="$1" fix='run this script again'
-  if can_prompt_operator && ! is_dry_run; then exit_to_confirm_again "${change}"; fi
-  if [[ -n "${OPTIONS[--plan]:-}" ]]; then fix='save a new plan with --save-plan FILE. The work done so far is kept'; fi
-  die 75 "this has changed since the restore plan was made: ${change}" "${fix}"
-}
-
-# == fencing.sh
-# Has the operator confirm that the lost servers are off. To a probe, a network partition looks the same as a power cut.
-
-# Exits unless the operator confirms that each unreachable server is off. This applies even with a saved restore plan,
-# because a server may have been switched on since the plan was saved. Sets HAS_WAITED if the operator was prompted.
-require_fencing() {
-  local servers="${RESTORE[fence]:-}" host
-  local -a unconfirmed=()
-  for host in ${servers}; do
-    if ! is_listed "${host}" "${OPTIONS[--fenced]:-}"; then unconfirmed+=("${host}"); fi
-  done
-  if ((${#unconfirmed[@]} == 0)); then
+  for folder in "${SELF%/*}"{,/..}; do
+    if [[ -z "${expected}" || ! -f "${folder}/SHA256SUMS" || ! -d "${folder}/tools/${architecture}" ]]; then
+      continue
+    fi
+    BUNDLED_TOOLS_DIR=$(realpath -- "${folder}/tools/${architecture}")
+    require_bundled_tool_checksums "${folder}/tools" "${architecture}" "${expected}"
+    PATH="${BUNDLED_TOOLS_DIR}:${PATH}"
+    debug "Using the bundled tools in ${BUNDLED_TOOLS_DIR}"
     return
-  elif is_dry_run && can_prompt_operator; then
-    request_prompt_for_option --fenced "${unconfirmed[*]}"
-  elif is_dry_run; then
-    info "You will be asked to confirm that the unreachable servers are off, unless you add --fenced ${servers// /,}"
-  elif is_run_by_recover_sh && ! can_prompt_operator; then
-    die 78 "${unconfirmed[0]} is not confirmed as fenced" "power off or isolate ${unconfirmed[*]}, then add --fenced ${servers// /,}"
-  else
-    confirm_fencing "${unconfirmed[*]}" "add --fenced ${servers// /,}"
-    OPTIONS[--fenced]="${servers// /,}" HAS_WAITED='yes'
+  done
+  info "This copy of the bundle has no tools/${architecture}: using this host's tools"
+}
+
+# Verifies the checksums of the bundled tools. Skips the check if a parent script, such as recover.sh, has made it and
+# no tool has changed since. Hashing takes about a second, which would prolong the outage in each of phases 2 to 4.
+require_bundled_tool_checksums() {
+  local folder="$1" architecture="$2" expected="$3"
+  local files found
+  if files=$(get_file_attributes '%p %D %i %s %C@' "${BUNDLED_TOOLS_DIR}"/* 2>&1) \
+    && [[ "${PLAN_VERIFIED_TOOLS:-}" == "${expected} ${files}" ]]; then
+    return
   fi
-}
-
-# Asks the operator to confirm that each given server is off, by typing the server's name. Exits if the operator
-# declines. Servers that share a zone are confirmed together, by typing the zone's name.
-confirm_fencing() {
-  local servers="$1" retry="$2"
-  local groups group name host machines verb pronoun question
-  local -a questions
-  warn 'if the unreachable servers are running behind a network partition, a recovery causes split brain'
-  groups=$(group_hosts_by_zone "${servers}")
-  mapfile -t questions <<<"${groups}"
-  for group in "${questions[@]}"; do
-    name="${group%% *}" machines='' verb='Is' pronoun='it'
-    for host in ${group#* }; do
-      if [[ -n "${machines}" ]]; then machines+=' and ' verb='Are' pronoun='them'; fi
-      machines+="${host}${FORMER_ADDRESS_OF["${host}"]:+" at its former address, ${FORMER_ADDRESS_OF["${host}"]},"}"
-    done
-    question="${verb} ${machines} powered off or isolated, with nobody else recovering ${pronoun}? To confirm, type ${name}:"
-    if ! ask_to_confirm "${name}" "${question}"$'\n'; then
-      die 78 "${name} is not confirmed as fenced" "power ${pronoun} off or isolate ${pronoun}, then ${retry}"
-    fi
-  done
-}
-
-# ==== 4. Service ======================================================================================================
-
-# == zones.sh
-# Groups hosts by zone, so that the operator answers one question for each lost zone. The zones are read from plan.json
-# at run time, so that renaming a zone does not change any reviewed script.
-
-# Groups hosts by zone for a prompt, and prints a line NAME HOST... for each group. NAME is the zone that the hosts
-# share. Any other host is a group by itself, and NAME is that host. Zones and hosts never have the same name. If
-# plan.json is missing, every host is a group by itself.
-group_hosts_by_zone() {
-  local hosts="$1"
-  local plan="${SELF%/*}/plan.json"
-  if [[ ! -f "${plan}" ]]; then plan='/dev/null'; fi
-  jq_group_by_zone -rn --arg hosts "${hosts}" "${plan}"
-}
-
-# == group-by-zone.jq
-
-# Groups the space-separated $hosts by zone, for group_hosts_by_zone. Reads the zones from plan.json, if that
-# exists. The groups are ordered by the position of their first host in $hosts.
-jq_group_by_zone() {
-  jq '
-    ([inputs.cluster.hosts[] | {(.id): .zone}] | add) as $zone_of
-    | $hosts / " " | to_entries | group_by($zone_of[.value] // .value) | sort_by(.[0].key)[] | map(.value)
-    | [if length > 1 then $zone_of[first] else first end] + . | join(" ")' "$@"
-}
-
-# ==== 6. Quorum =======================================================================================================
-
-# == compare-facts.jq
-
-# Describes the first difference between two restore plans, comparing the facts that check.sh found on the
-# hosts. Ignores timestamps, and the list of databases, which only serves to predict the outcome. A change
-# to that list is still noticed, because it raises etcd's revision.
-jq_compare_facts() {
-  jq '
-    def describe_host: "\(.state // "unknown")\(if .revision then " at revision \(.revision)" else "" end)";
-
-    [inputs.facts | del(.uptime, .time, .databases)] as [$old, $new]
-    | first(
-      (select($old.progress != $new.progress or $old.earlier != $new.earlier) | "a recovery script has run on this host"),
-      ([$old, $new | .servers + .clients] | transpose[]
-        | select(.[0].state != .[1].state or .[0].revision != .[1].revision)
-        | "\(.[0].id) was \(.[0] | describe_host), and is now \(.[1] | describe_host)"),
-      (($old | keys[]) as $name | select($old[$name] != $new[$name])
-        | "the fact \"\($name)\" was \($old[$name] | tojson), and is now \($new[$name] | tojson)"))' "$@"
-}
-
-# ==== 4. Service ======================================================================================================
-
-# == credentials.sh
-
-# Exits unless the etcd credentials in a directory can be read. Exports the credentials for etcdctl. Unlike
-# require_own_etcd_credentials, this does not validate them, because check.sh or the previous phase has just done so.
-require_readable_etcd_credentials() {
-  local directory="$1"
-  if ! load_credentials "${directory}"; then
-    die 78 "${directory}/generated.config.json is missing or has no etcd credentials" 'run bash recover.sh'
+  debug 'Verifying the bundled tools'
+  found=$(cd -- "${folder}" && get_output_allowing_failure '^1 .*(no such file|is a directory)' sha256sum -- "${architecture}"/*)
+  if [[ "${found}" != "${expected}" ]]; then
+    die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \
+      "copy the reviewed bundle again, or remove its tools/ to use this host's tools"
   fi
+  require_executable_tools "${BUNDLED_TOOLS_DIR}"
+  export PLAN_VERIFIED_TOOLS="${expected} ${files}"
 }
 
-# Exports the etcd credentials from a data directory for etcdctl. The password goes into the environment, because any
-# user can read a command line.
-load_credentials() {
-  local directory="$1"
-  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
-  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
-  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
-  export ETCDCTL_USER=''
-  if [[ ! -r "${directory}/generated.config.json" ]]; then return 1; fi
-  ETCDCTL_USER=$(jq -Rsr 'fromjson? | objects | select(.etcd_username and .etcd_password)
-    | "\(.etcd_username):\(.etcd_password)"' "${directory}/generated.config.json") || abort
-  [[ -n "${ETCDCTL_USER}" ]]
-}
-
-# ==== 2. Addresses ====================================================================================================
-
-# == new-addresses.sh
-
-# Updates the address variables of hosts whose IP address has changed. Reads the file plan-recovery/addresses, and then
-# the options --moved and --address, which override it. The file comes from the first given data directory that has it.
-load_new_addresses() {
-  local directory host former address move
-  local moves="${OPTIONS[--moved]:-}"
-  declare -gA FORMER_ADDRESS_OF=()
-  for directory in "$@"; do
-    if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
-    while read -r host former address; do
-      # Apply a saved move only if the inventory still has the old address. Otherwise the bundle is newer than the move.
-      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then set_host_address "${host}" "${address}"; fi
-    done <"${directory}/plan-recovery/addresses"
-    break
-  done
-  # shellcheck disable=SC2034  # only the scripts that save address changes read it
-  SAVED_ADDRESS_CHANGES=$(if has_any_address_changed; then list_address_changes; fi)
-  if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
-  for move in ${moves//,/ }; do
-    require_valid_new_address "${move%%=*}" "${move#*=}"
-    set_host_address "${move%%=*}" "${move#*=}"
-  done
-}
-
-require_valid_new_address() {
-  local host="$1" address="$2"
-  local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
-  if [[ -z "${known}" ]]; then
-    die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
-  elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
-    die 64 "${address} is not an IP address that other hosts can reach" "to list the addresses of ${host}, run there: ip -o address"
-  elif ! is_ip_address "${known%% *}"; then
-    die 64 "the inventory has a host name for ${host} (${known%% *}), not an IP address" \
-      "make that name resolve to ${address}, and leave ${host} out of --address and --moved"
-  elif ! is_same_ip_version "${address}" "${known%% *}"; then
-    die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
-  fi
-  # Reject an address of another machine. Two hosts with the same old address run on one machine, so they may share the
-  # new address too.
-  machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
-  for other in "${!ADDRESSES_OF[@]}"; do
-    other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
-    if [[ "${other_machine}" != "${machine}" ]] && is_listed "${address}" "${other_machine} ${ADDRESSES_OF["${other}"]}"; then
-      die 78 "${address} is, or was, the address of ${other}" "give ${host} an address of its own"
-    fi
-  done
-}
-
-# Replaces a host's address in every variable that contains it, and remembers the former address. Variables that this
-# script does not define are skipped.
-set_host_address() {
-  local host="$1" address="$2"
-  local current="${ADDRESSES_OF["${host}"]%% *}" name
-  local -a names=()
-  for name in ADDRESSES_OF API_URL_OF CLIENT_URL_OF PEER_URL_OF; do
-    if declare -p "${name}" &>/dev/null; then names+=("${name}[${host}]"); fi
-  done
-  if [[ "${host}" == "${HOST:-}" ]]; then names+=(ADDRESS API_URL CLIENT_URL PEER_URL); fi
-  if [[ "${host}" == "${RECOVERY_HOST:-}" ]]; then names+=(RECOVERY_{API,ETCD,MANAGER}); fi
-  for name in "${names[@]}"; do
-    if [[ -n "${!name:-}" ]]; then printf -v "${name}" '%s' "${!name/"${current}"/${address}}"; fi
-  done
-  FORMER_ADDRESS_OF["${host}"]="${FORMER_ADDRESS_OF["${host}"]:-${current}}"
-  if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
-}
-
-# Saves the known address changes in plan-recovery/addresses, for later scripts.
-record_new_addresses() {
-  local moves
-  if ! has_any_address_changed && [[ -z "${SAVED_ADDRESS_CHANGES}" ]]; then return 0; fi
-  moves=$(list_address_changes)
-  if [[ "${moves}" != "${SAVED_ADDRESS_CHANGES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
-}
-
-# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host whose IP address differs from the one in the inventory.
-list_address_changes() {
-  local moved_host
-  for moved_host in "${!FORMER_ADDRESS_OF[@]}"; do
-    echo "${moved_host} ${FORMER_ADDRESS_OF["${moved_host}"]} ${ADDRESSES_OF["${moved_host}"]%% *}"
-  done | sort
-}
-
-# #### Rarer paths #####################################################################################################
-
-# ==== 9. Restore ======================================================================================================
-
-# == backups.sh
-
-# Exits because this host's etcd data cannot be used, and suggests the best backup to restore instead. `file_revision`
-# is the revision of etcd's database file (member/snap/db), if that file is intact.
-die_offering_backups() {
-  local problem="$1" backups="$2" file_revision="$3"
-  local revision created path age best='' database="${DATA_DIR}/etcd/member/snap/db"
-  # Suggest etcd's database file, unless a backup is newer. The file is usually the newest, because it lacks only the
-  # last few changes, which are in etcd's write-ahead log.
-  if [[ -n "${file_revision}" ]]; then
-    info "Database file: revision ${file_revision}, intact: ${database}"
-    revision="${backups%%$'\t'*}"
-    if [[ ! "${revision}" =~ ^[0-9]+$ ]] || ((file_revision >= revision)); then best="${database}"; fi
-  fi
-  while IFS=$'\t' read -r revision created path; do
-    if [[ -z "${path}" ]]; then continue; fi
-    age=$(format_time_since "${created}")
-    info "Backup: revision ${revision}, age ${age}: ${path}"
-    if [[ -z "${best}" ]]; then best="${path}"; fi
-  done <<<"${backups}"
-  if [[ -n "${BACKUP_FILE:-}" ]]; then
-    info "Backup: revision ${BACKUP_REVISION}, from the inventory: ${BACKUP_FILE}"
-  fi
-  info 'If another server has intact data, recover there instead: a backup loses every change made since it was taken'
-  exit_to_prompt_for_option "A backup is needed: ${problem}" --from "${best}"
-  printf -v best '%q' "${best:-FILE}"
-  die 78 "${problem}" "restore a backup: bash recover.sh --from ${best}"
-}
-
-# #### Helpers #########################################################################################################
+# #### Rarer core ######################################################################################################
 
 # ==== 1. Base =========================================================================================================
-# Messages, options, waits, tools and files. Nothing here knows about a cluster.
-# An error says what failed and what to do next. Every wait has a limit. Data is renamed, never deleted.
-#
-# Sets: BUNDLED_TOOLS_DIR, EXIT_HOOKS, HEARTBEAT_PID, IRREVERSIBLE, LAST_STATE, OPTIONS, PATH, PLAN_HEARTBEAT_FD,
-#   PLAN_TERMINAL_RELAY, PLAN_VERIFIED_TOOLS, WAIT_FACTOR
+
+# == heartbeat.sh
+
+# Kills the process that prints "Still working", and waits for it to exit.
+# Trusted: it signals only processes that this script has started.
+stop_heartbeat() {
+  if [[ -z "${HEARTBEAT_PID:-}" ]]; then return 0; fi
+  kill -KILL "${HEARTBEAT_PID}"
+  wait_for_killed_processes "${HEARTBEAT_PID}"
+}
+
+# == processes.sh
+# Ends a script's background jobs when it exits. Also ends their child processes, because jobs do not forward signals.
+
+# Terminates all background jobs and their child processes. Every process is suspended first. A running process could
+# otherwise start a new child, or report an error when its child is terminated.
+# Trusted: it signals only processes that this script has started.
+stop_background_jobs() {
+  local running pid frozen
+  local -a pids
+  running=$(jobs -p)
+  frozen=$(for pid in ${running}; do freeze_process_tree "${pid}"; done)
+  read -ra pids <<<"${frozen}"
+  if ((${#pids[@]} == 0)); then return 0; fi
+  kill -TERM "${pids[@]}"
+  kill -CONT "${pids[@]}"
+  wait_for_killed_processes "${pids[@]}"
+}
+
+# Suspends a process and its descendants, and prints their IDs. The descendants of a child script are skipped, because
+# that script stops them itself.
+# Changes for its caller: suspends the given process.
+freeze_process_tree() {
+  local pid="$1"
+  local child children=''
+  kill -STOP "${pid}" || return 0
+  printf '%s ' "${pid}"
+  if grep -qsx "${pid}" "${SCRATCH}"/child-script.*; then return 0; fi
+  read -r children <"/proc/${pid}/task/${pid}/children"
+  for child in ${children}; do freeze_process_tree "${child}"; done
+}
+
+# #### Read-only #######################################################################################################
+
+# ==== 1. Base =========================================================================================================
 
 # == child-scripts.sh
-# Some jobs, such as promotion and row repair, are scripts of their own, which other scripts start as one of their steps.
-
-# Runs another recovery script under this script's lock, and returns its exit status. The child runs in the background,
-# because bash delays signal handlers during a foreground command. The argument `name` is used for the child's PID file,
-# so that parallel children do not share a file.
-run_child_script() {
-  local name="$1" script="$2" arguments=("${@:3}")
-  local pid_file="${SHARED_SCRATCH}/child-script.${name}" status=0
-  if ! is_complete_script "${script}"; then die 69 "${script} is missing or incomplete" 'copy the reviewed bundle again'; fi
-  PLAN_LOCK_FD="${LOCK_FD}" bash "${script}" "${arguments[@]}" <&0 &
-  echo "$!" >"${pid_file}"
-  wait "$!" || status=$?
-  rm -f -- "${pid_file}" || abort
-  if ((status == 137)); then die 75 "${script##*/} was killed, and could not finish" 'run this script again'; fi
-  return "${status}"
-}
 
 # Succeeds if a script exists, and has its last line. An empty script cannot notice that itself, and exits with 0.
 is_complete_script() { [[ -f "$1" ]] && has_match -xF 'main "$@"' -- "$1"; }
-
-# Runs another script of this bundle, and exits if it fails. Passes on common options such as --verbose.
-run_bundle_script() {
-  local name="${1##*/}" script="${SELF%/*/*}/$1" arguments=("${@:2}")
-  local given status=0
-  local -a options=()
-  given=$(list_given_options --address --moved --incident --verbose --wait-factor)
-  if [[ -n "${given}" ]]; then mapfile -t options <<<"${given}"; fi
-  EXIT_HOOKS+=(stop_child_scripts)
-  run_child_script "${name%.sh}" "${script}" "${arguments[@]}" "${options[@]}" || status=$?
-  # Status 3 is a success: the dry run has passed. On a failure, exit silently, as the child has printed its own error.
-  if ((status != 0 && status != 3)); then exit "$((status == 1 ? 70 : status))"; fi
-}
-
-# Runs check.sh, or a script in rare/, from one of phases 1 to 4. The child shares the phase's temporary directory, so a
-# backup is extracted only once, and the operator enters the backup key only once.
-run_script_for_phase() { PLAN_SCRATCH="${SCRATCH}" run_bundle_script "$@"; }
-
-# Runs one step of a script in rare/, the folder for steps that most recoveries skip. A dry run only lists the step.
-run_rare_step() {
-  local name="$1" step="$2"
-  run_script_for_phase "rare/${name}.sh" --host "${HOST}" --step "${step}" ${OPTIONS[--apply]:+--apply} </dev/null >&3
-}
-
-# Stops the child scripts and waits for them, so that no child makes a change after this script has exited.
-stop_child_scripts() {
-  local pid_file pid
-  for pid_file in "${SCRATCH}"/child-script.*; do
-    if ! read -r pid <"${pid_file}" || ! kill "${pid}"; then continue; fi
-    wait_for_process "${DEADLINE_FRESH}" "${pid}"
-  done
-}
 
 # == data-directory.sh
 
@@ -2257,15 +1276,6 @@ has_any_file() {
     if [[ -e "${path}" ]]; then return 0; fi
   done
   return 1
-}
-
-# Writes standard input to a file, which appears complete or not at all, even across a power cut.
-write_file() {
-  local path="$1"
-  cat >"${path}.new"
-  flush_to_disk "${path}.new"
-  mv -T -- "${path}.new" "${path}"
-  flush_to_disk "${path%/*}"
 }
 
 # Appends a line to a file, and flushes it to disk. Unlike write_file, this usually works on a full disk, because it
@@ -2515,7 +1525,6 @@ flush_tree_to_disk() {
 }
 
 # == heartbeat.sh
-# Prints "Still working" whenever a script has printed nothing for a while, so that it does not appear to hang.
 
 # Starts the background process that prints "Still working", unless a parent script has already done so.
 # A subshell starts it, so that it is not a child of this script. A child, even a disowned one, could make `wait` hang:
@@ -2530,36 +1539,6 @@ start_heartbeat() {
   HEARTBEAT_PID=$(<"${SCRATCH}/heartbeat.pid")
   exec {PLAN_HEARTBEAT_FD}>"${SCRATCH}/heartbeat"
   export PLAN_HEARTBEAT_FD
-}
-
-# Kills the process that prints "Still working", and waits for it to exit.
-stop_heartbeat() {
-  if [[ -z "${HEARTBEAT_PID:-}" ]]; then return 0; fi
-  kill -KILL "${HEARTBEAT_PID}"
-  wait_for_killed_processes "${HEARTBEAT_PID}"
-}
-
-# Prints "Still working" after every 15 s of silence. Reads events from standard input: `output` resets the timer,
-# `step TITLE` names a step that is not on the screen, and `question PID` pauses the notices during a prompt. If the SSH
-# session drops during a prompt, this kills the prompting process, so that the script releases its lock.
-print_still_working_notices() {
-  local event last='output' step='' silent=0 status
-  while kill -0 "$$"; do
-    status=0
-    read -rt 15 event || status=$?
-    if ((status == 0)) && [[ "${event}" == 'step '* ]]; then
-      step=": ${event#step }"
-    elif ((status == 0)); then
-      last="${event}" silent=0
-    elif ((status <= 128)); then
-      break # the script has exited
-    elif [[ "${last}" == 'output' ]] && kill -0 "$$"; then
-      silent=$((silent + 15))
-      print_line "Still working (${silent} s)${step}"
-    elif [[ "${last}" == 'question '* ]] && has_session_dropped; then
-      kill "${last#question }" || true
-    fi
-  done
 }
 
 # Tells the process that prints "Still working" that the script has printed something, or is at a prompt.
@@ -2948,21 +1927,6 @@ report_error() {
 }
 
 # == processes.sh
-# Ends a script's background jobs when it exits. Also ends their child processes, because jobs do not forward signals.
-
-# Terminates all background jobs and their child processes. Every process is suspended first. A running process could
-# otherwise start a new child, or report an error when its child is terminated.
-stop_background_jobs() {
-  local running pid frozen
-  local -a pids
-  running=$(jobs -p)
-  frozen=$(for pid in ${running}; do freeze_process_tree "${pid}"; done)
-  read -ra pids <<<"${frozen}"
-  if ((${#pids[@]} == 0)); then return 0; fi
-  kill -TERM "${pids[@]}"
-  kill -CONT "${pids[@]}"
-  wait_for_killed_processes "${pids[@]}"
-}
 
 # Waits up to 3 s until the given processes have exited. Watches /proc/PID/cwd, which disappears as soon as a process
 # exits. /proc/PID itself can remain for seconds, until init reaps the process.
@@ -2971,18 +1935,6 @@ wait_for_killed_processes() {
   for pid in "$@"; do
     while [[ -e "/proc/${pid}/cwd" ]] && ((SECONDS < deadline)); do :; done
   done
-}
-
-# Suspends a process and its descendants, and prints their IDs. The descendants of a child script are skipped, because
-# that script stops them itself.
-freeze_process_tree() {
-  local pid="$1"
-  local child children=''
-  kill -STOP "${pid}" || return 0
-  printf '%s ' "${pid}"
-  if grep -qsx "${pid}" "${SCRATCH}"/child-script.*; then return 0; fi
-  read -r children <"/proc/${pid}/task/${pid}/children"
-  for child in ${children}; do freeze_process_tree "${child}"; done
 }
 
 # == prompts.sh
@@ -3096,8 +2048,6 @@ read_process_status() {
 } 2>/dev/null
 
 # == time.sh
-# Every wait has a time limit, which --wait-factor multiplies for a slow disk or network. Callers pass the normal number
-# of seconds, and the functions in this file multiply it by WAIT_FACTOR.
 
 # Prints the seconds since boot. Unlike the wall clock, they never jump.
 get_uptime() {
@@ -3116,9 +2066,8 @@ with_timeout() {
   tenths=$((10#${seconds/./} * ${WAIT_FACTOR:-1}))
   read -r started _ </proc/uptime
   timeout -k 3 "$((tenths / 10)).$((tenths % 10))" "${@:2}" <&0 &
-  # The exit trap does not stop a subshell's background jobs, so forward signals to the program here. Signal its whole
-  # process group, because older releases of uutils' timeout would leave the program running.
-  if ((BASHPID != $$)); then trap 'kill -- "$!" "-$!" 2>/dev/null || true; exit 130' INT TERM; fi
+  # The exit trap does not stop a subshell's background jobs, so forward signals to the program here.
+  if ((BASHPID != $$)); then trap stop_latest_job_and_exit INT TERM; fi
   wait "$!" || status=$?
   # Some versions of `timeout` report a timeout as 125 or 137. Those have other causes too, so check the elapsed time.
   if ((status == 125 || status == 137)); then
@@ -3204,47 +2153,6 @@ format_time_since() {
 
 # == tools.sh
 
-# Puts the tools that ship in the bundle first in PATH, after verifying their checksums, and sets BUNDLED_TOOLS_DIR.
-use_bundled_tools() {
-  local architecture expected folder
-  if ((${#BUNDLED_TOOLS[@]} == 0)); then return; fi
-  architecture=$(uname -m)
-  architecture="${architecture/#x86_64/amd64}"
-  architecture="${architecture/#aarch64/arm64}"
-  expected=$(printf '%s\n' "${BUNDLED_TOOLS[@]}" | grep "  ${architecture}/") || expected=''
-
-  for folder in "${SELF%/*}"{,/..}; do
-    if [[ -z "${expected}" || ! -f "${folder}/SHA256SUMS" || ! -d "${folder}/tools/${architecture}" ]]; then
-      continue
-    fi
-    BUNDLED_TOOLS_DIR=$(realpath -- "${folder}/tools/${architecture}")
-    require_bundled_tool_checksums "${folder}/tools" "${architecture}" "${expected}"
-    PATH="${BUNDLED_TOOLS_DIR}:${PATH}"
-    debug "Using the bundled tools in ${BUNDLED_TOOLS_DIR}"
-    return
-  done
-  info "This copy of the bundle has no tools/${architecture}: using this host's tools"
-}
-
-# Verifies the checksums of the bundled tools. Skips the check if a parent script, such as recover.sh, has made it and
-# no tool has changed since. Hashing takes about a second, which would prolong the outage in each of phases 2 to 4.
-require_bundled_tool_checksums() {
-  local folder="$1" architecture="$2" expected="$3"
-  local files found
-  if files=$(get_file_attributes '%p %D %i %s %C@' "${BUNDLED_TOOLS_DIR}"/* 2>&1) \
-    && [[ "${PLAN_VERIFIED_TOOLS:-}" == "${expected} ${files}" ]]; then
-    return
-  fi
-  debug 'Verifying the bundled tools'
-  found=$(cd -- "${folder}" && get_output_allowing_failure '^1 .*(no such file|is a directory)' sha256sum -- "${architecture}"/*)
-  if [[ "${found}" != "${expected}" ]]; then
-    die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \
-      "copy the reviewed bundle again, or remove its tools/ to use this host's tools"
-  fi
-  require_executable_tools "${BUNDLED_TOOLS_DIR}"
-  export PLAN_VERIFIED_TOOLS="${expected} ${files}"
-}
-
 # Exits if this machine does not allow the bundled tools to be executed.
 require_executable_tools() {
   local directory="$1"
@@ -3296,6 +2204,1143 @@ require_no_busybox() {
   fi
 }
 
+# ==== 2. Addresses ====================================================================================================
+# A host may come back at a different address from the one in the inventory. The variables that contain addresses are
+# rewritten when a script starts, so all other functions, and the dry run's list of changes, use the current address.
+#
+# Sets: FORMER_ADDRESS_OF, SAVED_ADDRESS_CHANGES
+# State in plan-recovery/, on disk or in etcd: addresses
+
+# == changes.sh
+
+# Prints the changes that this script may make, with current addresses and values filled in. Given '', prints every
+# change with the conditions under which it happens. Given a step's command, prints only that step's changes, for a dry
+# run. The conditions are then left out, because a dry run shows only the steps that would run.
+# Each row of CHANGES is FUNCTION|OPTION|CONDITIONS|CHANGE. A row with an OPTION is skipped unless that flag was given.
+show_planned_changes() {
+  local step_command="$1"
+  local row name flag conditions change
+  local -a printed=()
+  for row in "${CHANGES[@]}"; do
+    IFS='|' read -r name flag conditions change <<<"${row}"
+    if [[ -n "${flag}" && -z "${OPTIONS["${flag}"]:-}" ]]; then continue; fi
+    if ! is_listed "${name}" "${step_command:-${name}}"; then continue; fi
+    if [[ -z "${step_command}" ]]; then change+="${conditions}"; fi
+    if is_one_of "${change}" "${printed[@]}"; then continue; fi
+    printed+=("${change}")
+    if has_any_address_changed; then change=$(replace_former_addresses . <<<"${change}"); fi
+    change=$(fill_in_variables "${change}")
+    print_dry_run_detail "    ${change}"
+  done
+}
+
+# Replaces each %{NAME} and %{TABLE[key]} in a text with that variable's value, without running the text as shell code.
+# If a variable has no value yet, its name is printed instead.
+fill_in_variables() {
+  local filled="$1"
+  local pattern unread reference
+  for pattern in '%\{([A-Za-z_]+)\}(.*)' '%\{([A-Z_]+_OF\[[a-z0-9-]+\])\}(.*)'; do
+    unread="${filled}" filled=''
+    while [[ "${unread}" =~ ${pattern} ]]; do
+      reference="${BASH_REMATCH[1]}"
+      filled+="${unread%"${BASH_REMATCH[0]}"}${!reference:-\$${reference}}"
+      unread="${BASH_REMATCH[2]}"
+    done
+    filled+="${unread}"
+  done
+  printf '%s\n' "${filled}"
+}
+
+# == new-addresses.sh
+# A host has "moved" if its IP address differs from the inventory's. Each script begins by putting the new addresses
+# into its address variables. The rest of the script can then ignore moves.
+#
+# A script learns of moves from --address, --moved, the API's list of hosts, and the file plan-recovery/addresses.
+# Each script saves the known moves in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
+
+# Updates the address variables of hosts whose IP address has changed. Reads the file plan-recovery/addresses, and then
+# the options --moved and --address, which override it. The file comes from the first given data directory that has it.
+load_new_addresses() {
+  local directory host former address move
+  local moves="${OPTIONS[--moved]:-}"
+  declare -gA FORMER_ADDRESS_OF=()
+  for directory in "$@"; do
+    if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
+    while read -r host former address; do
+      # Apply a saved move only if the inventory still has the old address. Otherwise the bundle is newer than the move.
+      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then set_host_address "${host}" "${address}"; fi
+    done <"${directory}/plan-recovery/addresses"
+    break
+  done
+  # shellcheck disable=SC2034  # only the scripts that save address changes read it
+  SAVED_ADDRESS_CHANGES=$(if has_any_address_changed; then list_address_changes; fi)
+  if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
+  for move in ${moves//,/ }; do
+    require_valid_new_address "${move%%=*}" "${move#*=}"
+    set_host_address "${move%%=*}" "${move#*=}"
+  done
+}
+
+require_valid_new_address() {
+  local host="$1" address="$2"
+  local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
+  if [[ -z "${known}" ]]; then
+    die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
+  elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
+    die 64 "${address} is not an IP address that other hosts can reach" "to list the addresses of ${host}, run there: ip -o address"
+  elif ! is_ip_address "${known%% *}"; then
+    die 64 "the inventory has a host name for ${host} (${known%% *}), not an IP address" \
+      "make that name resolve to ${address}, and leave ${host} out of --address and --moved"
+  elif ! is_same_ip_version "${address}" "${known%% *}"; then
+    die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
+  fi
+  # Reject an address of another machine. Two hosts with the same old address run on one machine, so they may share the
+  # new address too.
+  machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
+  for other in "${!ADDRESSES_OF[@]}"; do
+    other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
+    if [[ "${other_machine}" != "${machine}" ]] && is_listed "${address}" "${other_machine} ${ADDRESSES_OF["${other}"]}"; then
+      die 78 "${address} is, or was, the address of ${other}" "give ${host} an address of its own"
+    fi
+  done
+}
+
+# Replaces a host's address in every variable that contains it, and remembers the former address. Variables that this
+# script does not define are skipped.
+set_host_address() {
+  local host="$1" address="$2"
+  local current="${ADDRESSES_OF["${host}"]%% *}" name
+  local -a names=()
+  for name in ADDRESSES_OF API_URL_OF CLIENT_URL_OF PEER_URL_OF; do
+    if declare -p "${name}" &>/dev/null; then names+=("${name}[${host}]"); fi
+  done
+  if [[ "${host}" == "${HOST:-}" ]]; then names+=(ADDRESS API_URL CLIENT_URL PEER_URL); fi
+  if [[ "${host}" == "${RECOVERY_HOST:-}" ]]; then names+=(RECOVERY_{API,ETCD,MANAGER}); fi
+  for name in "${names[@]}"; do
+    if [[ -n "${!name:-}" ]]; then printf -v "${name}" '%s' "${!name/"${current}"/${address}}"; fi
+  done
+  FORMER_ADDRESS_OF["${host}"]="${FORMER_ADDRESS_OF["${host}"]:-${current}}"
+  if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
+}
+
+# Saves the known address changes in plan-recovery/addresses, for later scripts.
+record_new_addresses() {
+  local moves
+  if ! has_any_address_changed && [[ -z "${SAVED_ADDRESS_CHANGES}" ]]; then return 0; fi
+  moves=$(list_address_changes)
+  if [[ "${moves}" != "${SAVED_ADDRESS_CHANGES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
+}
+
+has_any_address_changed() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
+
+# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host whose IP address differs from the one in the inventory.
+list_address_changes() {
+  local moved_host
+  for moved_host in "${!FORMER_ADDRESS_OF[@]}"; do
+    echo "${moved_host} ${FORMER_ADDRESS_OF["${moved_host}"]} ${ADDRESSES_OF["${moved_host}"]%% *}"
+  done | sort
+}
+
+# Replaces the former address of each moved host with its new address, in the lines that match a pattern. Reads standard
+# input, and prints all lines.
+replace_former_addresses() {
+  local line_pattern="$1"
+  local host former boundary program=''
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    former="${FORMER_ADDRESS_OF["${host}"]}" boundary='[^0-9A-Za-z.-]'
+    if [[ "${former}" == *:* ]]; then boundary='[^0-9A-Za-z.:]'; fi
+    program+="/${line_pattern}/s/(^|${boundary})${former//./\\.}(${boundary}|\$)/\\1${ADDRESSES_OF["${host}"]%% *}\\2/g;"
+  done
+  sed --sandbox -E "${program}"
+}
+
+# ==== 3. Cluster ======================================================================================================
+
+# == alarms.sh
+# etcd raises a CORRUPT alarm when its members have different data. The alarm has the faulty member's ID in decimal,
+# unless etcd cannot tell which member is faulty.
+
+# Prints the ID of a server's etcd member in decimal, as it appears in an alarm.
+get_decimal_member_id() {
+  local host="$1"
+  local id
+  id=$(get_etcd_members | awk -v name="${host}" '$4 == name "" { print $1 }')
+  [[ -n "${id}" ]] && printf '%u\n' "0x${id}"
+}
+
+# Succeeds if the output of "etcdctl alarm list" has a CORRUPT alarm that may be about the given member. If the member's
+# ID is unknown (empty), any CORRUPT alarm counts.
+may_member_be_corrupt() {
+  local member="$1" alarms="$2"
+  local alarm
+  while IFS= read -r alarm; do
+    if [[ "${alarm}" != *CORRUPT* ]]; then continue; fi
+    if [[ -z "${member}" || ! "${alarm}" =~ memberID:([1-9][0-9]*) || "${BASH_REMATCH[1]}" == "${member}" ]]; then
+      return 0
+    fi
+  done <<<"${alarms}"
+  return 1
+}
+
+# == etcd-client.sh
+
+# Runs etcdctl with the default timeout.
+etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
+
+# Runs etcdctl with a timeout in seconds. On failure, saves etcdctl's arguments and the calling line numbers in a file.
+# exit_after_failed_query uses that file to name the failed request.
+etcdctl_within() {
+  local seconds="$1"
+  local limit status=0
+  seconds=$(add_time_for_name_lookup "${seconds}") || return
+  limit="$((seconds * ${WAIT_FACTOR:-1}))s"
+  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${limit}" --command-timeout "${limit}" "${@:2}" || status=$?
+  if ((status != 0)) && [[ -n "${SCRATCH:-}" ]]; then
+    printf '%s\n' "${BASH_LINENO[*]}" "${*:2}" >"${SCRATCH}/failed-etcd-request"
+  fi
+  return "${status}"
+}
+
+# Adds 10 s to a timeout if etcdctl's endpoint is a host name. The name lookup counts towards etcdctl's timeout, and
+# takes 5 s for each dead name server.
+add_time_for_name_lookup() {
+  local seconds="$1"
+  if [[ "${ETCDCTL_ENDPOINTS:-}" =~ //[0-9.-]*[A-Za-z][^/:]*:[0-9]+$ ]]; then seconds=$((seconds + 10)); fi
+  echo "${seconds}"
+}
+
+# Prints ID, PEER_URL, `voter` or `learner`, and NAME for each etcd member. A member that has never started has no name,
+# and is listed as a learner. This parses etcdctl's text output rather than JSON, because jq rounds 64-bit IDs.
+get_etcd_members() {
+  etcdctl_timed member list \
+    | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
+}
+
+# Prints the prefix of all the Control Plane's etcd keys (its etcd_key_root), which is usually empty. To find the
+# prefix, this searches for the key that ends in /hosts/HOST.
+get_etcd_key_prefix() {
+  local suffix="/hosts/${HOST}"
+  local key
+  key=$(etcdctl_timed get --keys-only "${suffix}") || return
+  if [[ -z "${key}" ]]; then
+    key=$(etcdctl_timed get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
+  fi
+  printf '%s\n' "${key%"${suffix}"}"
+}
+
+# Prints the Control Plane's value for an etcd key such as /databases/ID, or nothing. Decompresses large values.
+get_control_plane_etcd_value() {
+  local key="$1"
+  local root
+  root="${KEY_ROOT-$(get_etcd_key_prefix)}" || return
+  etcdctl_timed get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
+}
+
+# == etcd-server.sh
+
+# Prints the state of the temporary etcd: starting, ready, exited, or denied (it rejects the password).
+probe_temporary_etcd() {
+  local error
+  if [[ ! -d "/proc/${ETCD_PID}" ]]; then
+    echo exited
+  elif ! is_listening "${ETCDCTL_ENDPOINTS}"; then
+    echo starting
+  elif error=$(etcdctl_within "$((DEADLINE_ETCD / 3 + 1))" get plan-recovery 2>&1); then
+    echo ready
+  elif is_login_denied "${error}"; then
+    echo denied
+  else
+    debug "${error}"
+    return 1
+  fi
+}
+
+# Succeeds if an error from etcdctl means a wrong user or password. The text has to be matched, because etcdctl has no
+# separate exit status for that.
+is_login_denied() {
+  local error="$1"
+  [[ "${error}" == *'authentication failed'* ]]
+}
+
+# Prints the first fatal error in the log of the temporary etcd, if there is one.
+get_etcd_fatal_error() {
+  local log_file="$1"
+  jq -nRr 'first(inputs | select(test("^(panic|fatal error): ")),
+    (fromjson? | objects | select(.level | IN("panic", "fatal")) | "\(.msg): \(.error // "")"))' "${log_file}"
+}
+
+get_snapshot_revision() {
+  local file="$1"
+  local report
+  report=$(with_timeout "${DEADLINE_TRANSFER}" etcdutl snapshot status -w json -- "${file}") || return
+  jq -ne 'input.revision | numbers' <<<"${report}"
+}
+
+# == members.sh
+
+# Calls one of etcd's HTTP endpoints. These work without quorum, because they need only a client certificate. etcdctl
+# fails without quorum, because it must log in, and a login needs quorum.
+etcd_http_request() {
+  local seconds="$1"
+  http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
+}
+
+# Asks the etcd member at a client URL whether it has a leader. Prints yes, no, or silent if there is no usable answer.
+probe_etcd_has_leader() {
+  local client_url="$1" seconds="${2:-2}"
+  local health
+  health=$(etcd_http_request "${seconds}" "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") \
+    || is_http_or_network_error || return
+  case "${health}" in
+    *'"health":"true"'*) echo yes ;;
+    *'RAFT NO LEADER'*) echo no ;;
+    *) echo silent ;;
+  esac
+}
+
+# Prints the other servers that were in the given state when they were last probed.
+get_other_servers_in_state() {
+  local state="$1"
+  local host
+  for host in "${OTHER_SERVERS[@]}"; do
+    if [[ "${STATE_OF["${host}"]:-}" == "${state}" ]]; then echo "${host}"; fi
+  done | paste -sd ' '
+}
+
+# ==== 4. Service ======================================================================================================
+
+# == credentials.sh
+
+# Exits unless the etcd credentials in a directory can be read. Exports the credentials for etcdctl. Unlike
+# require_own_etcd_credentials, this does not validate them, because check.sh or the previous phase has just done so.
+require_readable_etcd_credentials() {
+  local directory="$1"
+  if ! load_credentials "${directory}"; then
+    die 78 "${directory}/generated.config.json is missing or has no etcd credentials" 'run bash recover.sh'
+  fi
+}
+
+# Exports the etcd credentials from a data directory for etcdctl. The password goes into the environment, because any
+# user can read a command line.
+load_credentials() {
+  local directory="$1"
+  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
+  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
+  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
+  export ETCDCTL_USER=''
+  if [[ ! -r "${directory}/generated.config.json" ]]; then return 1; fi
+  ETCDCTL_USER=$(jq -Rsr 'fromjson? | objects | select(.etcd_username and .etcd_password)
+    | "\(.etcd_username):\(.etcd_password)"' "${directory}/generated.config.json") || abort
+  [[ -n "${ETCDCTL_USER}" ]]
+}
+
+# == swarm/docker.sh
+
+# Runs a Docker command, and retries it on failure, because a Swarm is unreliable for a minute after it loses managers.
+# A command is not repeated if it has taken effect despite its error. A permanent error, such as "not found", ends the
+# script. Such errors are recognized by their text, because Docker has no separate exit status for them.
+docker_retry() {
+  local error_file="${SCRATCH}/docker-error.${BASHPID}" limit="${DEADLINE_SWARM}"
+  local output error deadline now spec_before LAST_STATE reported=''
+  # Allow more time for --constraint-add, which pins a service to a manager that has just joined. The join of a manager
+  # in another region can block changes to the Swarm for minutes.
+  if is_one_of --constraint-add "$@"; then limit="${DEADLINE_JOIN}"; fi
+  spec_before=$(get_spec_before_update "$@") || return
+  deadline=$(get_deadline "${limit}") || return
+  until { output=$(docker_once "$@"); } 2>"${error_file}"; do
+    error=$(tail -n 1 -- "${error_file}") || return
+    now=$(get_uptime) || return
+    if grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
+      die 75 "docker $* failed: ${error}" 'check docker info, then run this script again'
+    elif ((now >= deadline)); then
+      die_timed_out "docker $* failed: ${error:-no answer}" \
+        'check docker info, then run this script again; if Docker hangs: systemctl restart docker'
+    fi
+    if [[ -z "${reported}" ]]; then
+      info "Retrying docker ${*:1:2} for up to $((limit * ${WAIT_FACTOR:-1})) s: ${error:-no answer}"
+    fi
+    reported='yes'
+    # "Out of sequence" only means that the Swarm has changed the same object at that moment, which soon passes.
+    if [[ "${error}" == *'update out of sequence'* ]]; then sleep 0.2; else sleep 3; fi
+    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" 'run systemctl restart docker here' \
+      'done|repeatable' probe_docker_command_effect "${spec_before}" "$@"
+    if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
+  done
+  if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
+}
+
+# Runs a Docker command without retries, for probes. The timeout allows for Docker's 20 s wait for a Swarm leader.
+docker_once() { with_timeout 30 'docker' "$@"; }
+
+# Caches the output of "docker info" in DOCKER_INFO, because that command can take 20 s while the Swarm has no leader.
+load_docker_info() { DOCKER_INFO=$(docker_retry info --format '{{json .}}'); }
+
+# Prints a value from the cached output of "docker info". The argument is a jq filter.
+get_docker_info() {
+  local filter="$1"
+  jq -r "${filter} // empty" <<<"${DOCKER_INFO}"
+}
+
+# Prints the IDs of the running containers of this host's Control Plane.
+get_control_plane_containers() { docker_retry ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
+
+get_service_names() { docker_retry service ls --format '{{.Name}}'; }
+
+# Prints all Swarm nodes as a JSON array.
+get_swarm_nodes() {
+  local listing
+  local -a ids
+  listing=$(docker_retry node ls --quiet)
+  mapfile -t ids <<<"${listing}"
+  docker_retry node inspect "${ids[@]}"
+}
+
+# Prints `elected` if the Swarm has a leader, and otherwise `none`. Without a leader, "docker node ls" fails or hangs.
+probe_swarm_leader() {
+  local error status=0
+  local leaderless='does not have a leader|no elected cluster leader|deadline ?exceeded|code = (unavailable|canceled)'
+  local no_manager='not a swarm manager|swarm is encrypted|certificates have expired'
+  error=$(docker_once node ls --quiet 2>&1 >/dev/null) || status=$?
+  if ! has_valid_answer "^124 |^1 .*(${leaderless}|${no_manager})" "${status}" "${error}"; then
+    printf '%s\n' "${error}" >&2
+    return "${status}"
+  fi
+  if ((status == 0)); then echo elected; else echo none; fi
+}
+
+# == swarm/installation.sh
+# How the Control Plane is installed on this host: its version and the files that it reads.
+
+# Translates paths inside a container, read from standard input, to paths on this host, using the container's mounts.
+map_container_paths() {
+  local mounts="$1"
+  jq -Rr --argjson mounts "${mounts}" '. as $path
+    | $mounts | map(select(.Destination as $target | "\($path)/" | startswith("\($target)/")))
+    | max_by(.Destination | length) | values | .Source + $path[(.Destination | length):]'
+}
+
+# == swarm/power-cut.sh
+
+# Exits if a service's node.hostname constraint does not match this machine, because Swarm would not start the service
+# here. That happens when a machine is renamed. The argument is the output of "docker service inspect".
+require_placement_matches_host() {
+  local service="$1"
+  local constraints
+  if [[ "${service}" != *node.hostname* ]]; then return 0; fi
+  constraints=$(jq -r '.[0].Spec.TaskTemplate.Placement.Constraints[]?' <<<"${service}")
+  require_hostname_constraints_met "${constraints}"
+}
+
+# Exits if a node.hostname placement constraint does not match this machine's host name. Like Swarm, this ignores case.
+require_hostname_constraints_met() {
+  local constraints="$1"
+  local constraint wanted current node DOCKER_INFO="${DOCKER_INFO:-}"
+  if [[ -z "${DOCKER_INFO}" ]]; then load_docker_info; fi
+  current=$(get_docker_info .Name)
+  node=$(get_docker_info .Swarm.NodeID)
+  while IFS= read -r constraint; do
+    if [[ ! "${constraint// /}" =~ ^node\.hostname==(.+) ]]; then continue; fi
+    wanted="${BASH_REMATCH[1]}"
+    if [[ "${wanted,,}" == "${current,,}" ]]; then continue; fi
+    die 78 "${SERVICE} is constrained to the host name ${wanted}, but this machine is called ${current}, so it would not start" \
+      "run hostnamectl set-hostname ${wanted}; systemctl restart docker. Or, if the Swarm has a leader, keep the name and run: docker service update --detach --constraint-rm ${constraint@Q} --constraint-add node.id==${node} ${SERVICE}; then run this script again"
+  done <<<"${constraints}"
+}
+
+# == swarm/registry.sh
+
+# Succeeds if an image reference has a tag. A colon before the last slash belongs to the registry's port.
+has_image_tag() {
+  local name="${1%@*}"
+  [[ "${name##*/}" == *:* ]]
+}
+
+# == swarm/repetition.sh
+# Decides whether to retry a Docker command after a timeout, when the command may have taken effect anyway. Most
+# commands are safe to repeat. The exceptions are:
+# - service update --force, which would restart the service again
+# - service update --constraint-add, which would add a duplicate
+# - service update --mount-add, after which a lost server's service would never start when the server returns
+# - swarm leave, node update --label-rm, service create and service rm, which fail the second time
+
+# Prints a service's current spec if the arguments are a "docker service update" that must not run twice. Otherwise
+# prints nothing. If the update times out, the caller compares the specs to learn whether it has taken effect.
+get_spec_before_update() {
+  local unrepeatable='^service update (.* )?--(force|constraint-add|mount-add) '
+  if [[ "$*" =~ ${unrepeatable} ]]; then
+    docker_retry service inspect "${*: -1}" | jq -c '.[0].Spec'
+  fi
+}
+
+# Checks a Docker command that has reported a failure. Prints `done` if it has taken effect anyway, or `repeatable` if
+# it may be run again.
+probe_docker_command_effect() {
+  local spec_before="$1" command="${*:2}" target="${*: -1}"
+  local is_done='false' name
+  if [[ -n "${spec_before}" ]]; then
+    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old') || return
+  elif [[ "${command}" == 'swarm leave '* ]]; then
+    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"') || return
+  elif [[ "${command}" =~ ^node\ update\ --label-rm\ ([^ ]+) ]]; then
+    name="${BASH_REMATCH[1]}"
+    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null') || return
+  elif [[ "${command}" =~ ^service\ create\ .*--name\ ([^ ]+) ]]; then
+    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false) || return
+  elif [[ "${command}" == 'service rm '* ]]; then
+    is_done=$(probe_service_existence "${target}" false true) || return
+  fi
+  case "${is_done}" in
+    true) echo 'done' ;;
+    false) echo repeatable ;;
+    *) return 1 ;;
+  esac
+} 2>/dev/null
+
+# Checks whether a Swarm service exists, and prints the word `if_present` or `if_absent`. Fails if Docker cannot tell.
+probe_service_existence() {
+  local service="$1" if_present="$2" if_absent="$3"
+  local error
+  if error=$(docker_once service inspect "${service}" 2>&1 >/dev/null); then
+    echo "${if_present}"
+  elif [[ "${error,,}" == *'no such service'* ]]; then
+    echo "${if_absent}"
+  else
+    return 1
+  fi
+}
+
+# == swarm/service.sh
+
+# Prints running or stopped for this host's Control Plane.
+get_service_state() {
+  local containers
+  containers=$(get_control_plane_containers) || return
+  if [[ -n "${containers}" ]]; then echo running; else echo stopped; fi
+}
+
+# Prints the command that stops this host's Control Plane. It normally scales the service to 0, which needs a Swarm
+# leader. Without a leader it kills the container instead, because a leaderless Swarm restarts nothing.
+get_stop_command() {
+  local leader containers
+  leader=$(probe_swarm_leader)
+  containers=$(get_control_plane_containers)
+  if [[ "${leader}" == 'elected' || -z "${containers}" ]]; then
+    echo "docker service scale --detach ${SERVICE}=0"
+  else
+    echo "docker kill ${containers//$'\n'/ }"
+  fi
+}
+
+# Exits if the Control Plane's service could not start on this machine, or would use another data directory than the
+# inventory's. This repeats a preflight check, which is skipped while the Swarm has no leader.
+require_startable_service() {
+  local service container
+  service=$(docker_retry service inspect "${SERVICE}")
+  container=$(jq_describe_planned_container -c <<<"${service}")
+  require_container_matches_inventory "${container}"
+  require_placement_matches_host "${service}"
+}
+
+# Exits if the Control Plane's ports differ from the inventory's. Its environment overrides its configuration file.
+require_ports_match_inventory() {
+  local subject="$1" environment="$2" config="$3"
+  local key variable port
+  local -A planned=([http.port]="${API_URL##*:}")
+  local -A purpose_of=([http.port]='its API' [etcd_server.client_port]='etcd' [etcd_server.peer_port]='its etcd peers')
+  if is_one_of "${HOST}" "${SERVERS[@]}"; then
+    planned+=([etcd_server.client_port]="${CLIENT_URL##*:}" [etcd_server.peer_port]="${PEER_URL##*:}")
+  fi
+  for key in "${!planned[@]}"; do
+    variable="PGEDGE_${key/./__}"
+    port=$(sed -n "s/^${variable^^}=//p" <<<"${environment}" | tail -n 1)
+    if [[ -z "${port}" && -f "${config}" ]]; then port=$(jq -Rsr "try fromjson.${key} | values" "${config}"); fi
+    if [[ -n "${port}" && "${port}" != "${planned["${key}"]}" ]]; then
+      die 78 "${subject} serves ${purpose_of["${key}"]} on port ${port}, not ${planned["${key}"]}" \
+        'correct the inventory, and compile again'
+    fi
+  done
+}
+
+# Prints the path on this host of a Control Plane container's configuration file, or nothing if there is none.
+get_config_path() {
+  local container="$1"
+  local path mounts
+  if [[ "${container}" != *'"-c'* && "${container}" != *'"--config-path'* ]]; then return 0; fi # avoids running jq
+  path=$(jq -r '.Args // [] | join("\n") | capture("(^|\n)(-c|--config-path)[=\n](?<path>[^\n]+)").path' <<<"${container}") || return
+  if [[ -z "${path}" ]]; then return 0; fi
+  mounts=$(jq -c '.Mounts // []' <<<"${container}") || return
+  map_container_paths "${mounts}" <<<"${path}"
+}
+
+# Succeeds if one of the given mount sources is the data directory, or a parent of it.
+has_mount_covering_data_dir() {
+  local sources="$1"
+  local data_dir source resolved
+  data_dir=$(realpath -m -- "${DATA_DIR}") || abort
+  while IFS= read -r source; do
+    resolved=$(realpath -m -- "${source:-/nonexistent}") || abort
+    if [[ "${data_dir}/" == "${resolved%/}/"* ]]; then return 0; fi
+  done <<<"${sources}"
+  return 1
+}
+
+# == swarm/start-guard.sh
+
+# Prints each given host that has a Swarm service. A removed host may have none, because its service can be deleted.
+get_hosts_with_swarm_service() {
+  local existing host
+  existing=$(get_service_names)
+  for host in "$@"; do
+    if is_listed "${SERVICE_OF["${host}"]}" "${existing}"; then echo "${host}"; fi
+  done
+}
+
+# == zones.sh
+# Groups hosts by zone, so that the operator answers one question for each lost zone. The zones are read from plan.json
+# at run time, so that renaming a zone does not change any reviewed script.
+
+# Groups hosts by zone for a prompt, and prints a line NAME HOST... for each group. NAME is the zone that the hosts
+# share. Any other host is a group by itself, and NAME is that host. Zones and hosts never have the same name. If
+# plan.json is missing, every host is a group by itself.
+group_hosts_by_zone() {
+  local hosts="$1"
+  local plan="${SELF%/*}/plan.json"
+  if [[ ! -f "${plan}" ]]; then plan='/dev/null'; fi
+  jq_group_by_zone -rn --arg hosts "${hosts}" "${plan}"
+}
+
+# == group-by-zone.jq
+
+# Groups the space-separated $hosts by zone, for group_hosts_by_zone. Reads the zones from plan.json, if that
+# exists. The groups are ordered by the position of their first host in $hosts.
+jq_group_by_zone() {
+  jq '
+    ([inputs.cluster.hosts[] | {(.id): .zone}] | add) as $zone_of
+    | $hosts / " " | to_entries | group_by($zone_of[.value] // .value) | sort_by(.[0].key)[] | map(.value)
+    | [if length > 1 then $zone_of[first] else first end] + . | join(" ")' "$@"
+}
+
+# == swarm/describe-planned-container.jq
+
+# Converts the output of "docker service inspect" to the fields that "docker inspect" would print for its container.
+# A service refers to a volume only by name, so this assumes that the volume is under /var/lib/docker/volumes.
+jq_describe_planned_container() {
+  jq '
+    .[0].Spec.TaskTemplate.ContainerSpec
+    | {
+        Args: (.Command[1:] + .Args),
+        Config: {Env: (.Env // [])},
+        Mounts: [.Mounts[]? | select(.Source) | {
+          Source: (if .Type == "volume" then "/var/lib/docker/volumes/\(.Source)/_data" else .Source end),
+          Destination: .Target
+        }]
+      }' "$@"
+}
+
+# ==== 5. State ========================================================================================================
+
+# == phases.sh
+# Lets phases 2 to 4 verify that nothing has changed since phase 1. For that, phase 1 ends by saving a checkpoint: the
+# restore plan's checksum, the uptime, and a digest of the original etcd data.
+
+# Saves what phases 2 to 4 check later: the restore plan's checksum, the uptime, and the original data's digest.
+save_phase_1_checkpoint() {
+  local original digest uptime
+  original=$(get_original_data_dir)
+  digest=$(get_data_digest "${original}")
+  uptime=$(get_uptime)
+  record_step prepare "${RESTORE[checksum]} ${uptime} ${digest}"
+  # Earlier releases saved this information in plan-recovery/seal. Delete that file, which is now out of date.
+  if [[ -e plan-recovery/seal ]]; then run rm -- plan-recovery/seal; fi
+}
+
+# Sets APPLIED_PLAN, APPLIED_UPTIME and ORIGINAL_DIGEST from what phase 1 saved. They are empty if it has not finished.
+# shellcheck disable=SC2034  # no script reads all of these
+load_phase_1_checkpoint() {
+  local -A RECORDED
+  load_step_record
+  read -r _ APPLIED_PLAN APPLIED_UPTIME ORIGINAL_DIGEST <<<"${RECORDED[prepare]:-}"
+}
+
+# == progress.sh
+# Works out how far a recovery has come on this host, from its record of finished steps.
+# Two facts count even if the record lacks them: the original data has been set aside, and the start guard is open. A
+# power cut can come between a change and its line in the record, and the record may have been deleted by accident.
+
+# Prints the state of the recovery in a directory. That is its stage (see get_recovery_stage), or one of these:
+#   quorum-intact   the recovery only replaces hosts of a cluster that has kept its quorum, so nothing was restored
+#   superseded      a later recovery has begun
+#   rolling-back    a rollback has begun
+#   rolled-back     the rollback has finished
+get_recovery_state() {
+  local RUN_DIR="$1"
+  local -A RECORDED
+  load_step_record || return
+  if [[ -n "${RECORDED['quorum-intact']:-}" ]]; then
+    echo quorum-intact
+  elif [[ -n "${RECORDED[superseded]:-}" ]]; then
+    echo superseded
+  elif [[ -n "${RECORDED[undo]:-}" || "${RUN_DIR##*/}" == *.undone* ]]; then
+    echo rolled-back
+  elif [[ -e "${RUN_DIR}/undone" ]]; then
+    echo rolling-back
+  else
+    get_recovery_stage "${RUN_DIR}"
+  fi
+}
+
+# Prints the furthest stage that the recovery in a directory has reached, even if it was rolled back or superseded.
+#   on the recovery host   none, begun, restored, started (the restored cluster may have accepted writes), finished
+#   on any other host      none, begun, cleared (the host has set its old etcd data aside), rejoined
+get_recovery_stage() {
+  local RUN_DIR="$1"
+  local -A RECORDED
+  load_step_record || return
+  if [[ -n "${RECORDED[verify]:-}" ]]; then
+    echo finished
+  elif [[ -n "${RECORDED[started]:-}${RECORDED[start]:-}" ]] || has_allowed_restored_etcd_start "${RUN_DIR}"; then
+    echo started
+  elif [[ -n "${RECORDED[reattach]:-}${RECORDED[join]:-}" ]] \
+    || [[ -n "${RECORDED['client-clear']:-}${RECORDED['client-restart']:-}" ]]; then
+    echo rejoined
+  elif [[ -n "${RECORDED[cleared]:-}" ]]; then
+    echo cleared
+  elif [[ -n "${RECORDED[restore]:-}${RECORDED[rewrite]:-}" || -e "${RUN_DIR}/before/etcd" ]]; then
+    echo restored
+  elif [[ -n "${RECORDED[prepare]:-}" ]] || has_any_file "${RUN_DIR}"/{id,before}; then
+    echo begun
+  else
+    echo none
+  fi
+}
+
+# Succeeds if this is the recovery host, and phase 4 has allowed its Control Plane to start. Two things must exist:
+#   joined/RECOVERY_ID   the directory that the start guard requires. Phase 4 creates it, but so does a rejoining host
+#   source               a file that only the recovery host has
+has_allowed_restored_etcd_start() {
+  local directory="$1"
+  [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
+}
+
+# Prints the directory of the latest recovery under plan-recovery/, whichever bundle began it, or nothing. Recoveries
+# are compared by modification time, because their numbers restart at 1 on a rebuilt recovery host.
+get_current_recovery_dir() {
+  local parent="$1"
+  local RUN_DIR current=''
+  local -A RECORDED
+  for RUN_DIR in "${parent}"/*-[0-9]*; do # avoids snapshots/, which may be a network mount that hangs
+    if [[ ! -e "${RUN_DIR}/id" ]]; then continue; fi
+    load_step_record || return
+    if [[ -n "${RECORDED[superseded]:-}" ]]; then continue; fi
+    if [[ -z "${current}" || "${RUN_DIR}/id" -nt "${current}/id" ]]; then current="${RUN_DIR}"; fi
+  done
+  printf '%s\n' "${current}"
+}
+
+# Succeeds if the recovery in RUN_DIR is in one of these states.
+is_recovery_in_state() {
+  local state
+  state=$(get_recovery_state "${RUN_DIR}") || abort
+  is_one_of "${state}" "$@"
+}
+
+# Succeeds if the recovery in RUN_DIR cannot be continued: it was rolled back or superseded, or restored nothing.
+is_recovery_abandoned() { is_recovery_in_state rolling-back rolled-back superseded quorum-intact; }
+
+# Succeeds if the furthest stage that the current recovery has reached, such as `restored`, is one of the arguments.
+has_recovery_stage() {
+  local stage
+  stage=$(get_recovery_stage "${RUN_DIR}") || abort
+  is_one_of "${stage}" "$@"
+}
+
+has_started_restored_cluster() { has_recovery_stage started finished; }
+
+# == restore-plan.sh
+
+# Exits unless the restore plan is intact, and was made for this host with this bundle. Reads that plan into RESTORE.
+load_restore_plan() {
+  local file="$1" fix="$2"
+  local fields checksum name value
+  declare -gA RESTORE=()
+  if [[ ! -f "${file}" ]]; then die 78 "the restore plan ${file} does not exist" "${fix}"; fi
+  fields=$(get_output_allowing_failure '^[25] .*(jq: error|parse error)' jq_read_restore_plan -nrcS "${file}")
+  checksum=$(sha256sum <<<"${fields%%$'\n'*}")
+  while read -r name value; do RESTORE["${name:-none}"]="${value}"; done <<<"${fields#*$'\n'}"
+  if [[ "${RESTORE[format]:-} ${RESTORE[checksum]:-}" != "restore-plan/1 ${checksum%% *}" ]]; then
+    die 78 "${file} is damaged, has been edited, or is not a restore plan" "${fix}"
+  elif [[ "${RESTORE[recoveryHost]}" != "${HOST}" ]]; then
+    die 78 "${file} is a restore plan for ${RESTORE[recoveryHost]}, not ${HOST}" "${fix}"
+  elif [[ "${RESTORE[bundle]}" != "${PLAN}" ]]; then
+    die 78 "${file} was made with another bundle" "use that bundle, or ${fix}"
+  fi
+}
+
+# Exits unless any file named by --save-plan can be created, or is empty. Somebody may have approved an earlier plan there.
+require_writable_plan_file() {
+  local file="${OPTIONS['--save-plan']:-}"
+  if [[ -z "${file}" ]]; then
+    return 0
+  elif [[ ! -e "${file}" ]]; then
+    if [[ ! -d "${file%/*}/" || ! -w "${file%/*}/" ]]; then
+      die 64 "cannot create ${file}" 'give --save-plan a file in a writable directory'
+    fi
+  elif [[ ! -f "${file}" || -s "${file}" ]]; then
+    die 64 "${file} exists already" 'give --save-plan another file name'
+  fi
+}
+
+# Succeeds if the restore plan includes the given step.
+is_planned() {
+  local step="$1"
+  is_listed "${step}" "${RESTORE[steps]}"
+}
+
+# == run-directory.sh
+# Each recovery has a directory on each host, RUN_DIR. These functions choose it and create it.
+
+# Succeeds if the named file exists in RUN_DIR. To learn how far a recovery has come, use get_recovery_state instead.
+has_recovery_file() {
+  local name="$1"
+  [[ -e "${RUN_DIR}/${name}" ]]
+}
+
+# Tells the operator that this script has nothing left to do, and exits with status 0.
+exit_already_done() {
+  if [[ -n "${PLAN_SCRATCH:-}" ]]; then exit 0; fi # the calling phase prints the message
+  if is_run_by_recover_sh; then info 'Already done'; else info "Already done. Next: ${NEXT}"; fi
+  exit 0
+}
+
+# Succeeds if this bundle may continue the recovery with the given ID. The recovery must have begun on RECOVERY_HOST,
+# with this bundle or with one that differs only in its timeouts. Such bundles have different IDs (PLAN), so they are
+# recognized by PLAN_FAMILY: a digest that ignores timeouts, and is part of every new recovery ID.
+is_recovery_of_this_bundle() {
+  local recovery_id="$1"
+  [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ ]] \
+    || [[ "${recovery_id}" =~ ^"${CLUSTER}-${RECOVERY_HOST}"-[0-9a-f]+-[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
+}
+
+# Prints a new ID for the recovery in RUN_DIR. The ID has a random suffix because the directory's name, PLAN-N, is not
+# unique: a rebuilt machine counts from 1 again.
+generate_recovery_id() {
+  local random
+  random=$(openssl rand -hex 6)
+  echo "${RUN_DIR##*/}.${PLAN_FAMILY}${random}"
+}
+
+# Lets a bundle that was recompiled with other timeouts continue the current recovery. Sets PLAN, this bundle's ID, to
+# the ID of the bundle that began the recovery, because the recovery's directory is named after that ID.
+use_bundle_id_of_current_recovery() {
+  local directory
+  directory=$(get_current_recovery_dir plan-recovery)
+  if [[ "${directory}" =~ -[0-9]+$ ]] && is_recovery_of_this_bundle "$(<"${directory}/id")"; then
+    directory="${directory##*/}"
+    PLAN="${directory%-*}"
+  fi
+}
+
+# Begins a recovery in RUN_DIR under a new ID, or continues the one that has already begun there.
+begin_or_resume_recovery() {
+  if has_recovery_file id; then RECOVERY_ID=$(<"${RUN_DIR}/id"); else RECOVERY_ID=$(generate_recovery_id); fi
+  create_recovery_dir
+}
+
+# Succeeds if RUN_DIR belongs to the recovery RECOVERY_ID, and that recovery has not been abandoned.
+is_recovery_dir_current() {
+  has_recovery_file id && [[ "$(<"${RUN_DIR}/id")" == "${RECOVERY_ID}" ]] && ! is_recovery_abandoned
+}
+
+# Creates RUN_DIR for the recovery RECOVERY_ID, unless it already belongs to that recovery. Marks all earlier recoveries
+# on this host as superseded, so that they can no longer be resumed or rolled back.
+create_recovery_dir() {
+  local directory suffix
+  if is_recovery_dir_current; then return; fi
+  if has_recovery_file id; then
+    suffix=$(openssl rand -hex 4)
+    run mv -T -- "${RUN_DIR}" "${RUN_DIR}.earlier.${suffix}"
+  fi
+  for directory in plan-recovery/*-*; do # avoids snapshots/, which may be a network mount that hangs
+    if [[ "${directory}" != "${RUN_DIR}" && (-e "${directory}/id" || -d "${directory}/before") ]]; then
+      RUN_DIR="${directory}" record_step_once superseded
+    fi
+  done
+  run mkdir -p -- "${RUN_DIR}"
+  run write_file "${RUN_DIR}/id" <<<"${RECOVERY_ID}"
+}
+
+# == set-aside.sh
+
+# Prints a digest of the names, inodes, sizes and modification times of the files in an etcd data directory. Renaming
+# the directory does not change the digest, but writing, replacing or deleting a file does.
+get_data_digest() {
+  local directory="$1"
+  if [[ -d "${directory}/member" ]]; then
+    find "${directory}/member" -ignore_readdir_race -type f -printf '%f %i %s %T@\n'
+  fi | sort | sha256sum
+}
+
+is_original_etcd_moved_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
+
+# Prints the current path of the original etcd directory, which this recovery may already have moved aside.
+get_original_data_dir() {
+  if is_original_etcd_moved_aside; then echo "${RUN_DIR}/before/etcd"; else echo etcd; fi
+}
+
+# == steps.sh
+# The record of finished steps: the file `steps` in a recovery's directory. It lets an interrupted script continue.
+# Each line is `STEP TIME [RESULT]`, or `STEP forgotten` if the step has to run again. A later line replaces an earlier
+# one. A script that finishes is recorded under the name of its job, such as `restore`.
+
+# Adds a step to the record, with an optional result.
+record_step() {
+  local name="$1" result="${2:-}"
+  local now
+  now=$(date +%s)
+  run append_line "${RUN_DIR}/steps" "${name} ${now}${result:+ ${result}}"
+}
+
+# Adds a step to the record, unless it is there already.
+record_step_once() {
+  local name="$1"
+  if ! has_recorded_step "${name}"; then record_step "${name}"; fi
+}
+
+# Withdraws the given steps from the record, so that they run again.
+forget_steps() {
+  local name
+  for name in "$@"; do
+    if has_recorded_step "${name}"; then run append_line "${RUN_DIR}/steps" "${name} forgotten"; fi
+  done
+}
+
+# Succeeds if the record has the given step.
+has_recorded_step() {
+  local name="$1"
+  local -A RECORDED
+  load_step_record || abort
+  [[ -n "${RECORDED["${name}"]:-}" ]]
+}
+
+# Reads the record in RUN_DIR into RECORDED, which maps each step to `TIME [RESULT]`. The caller declares that array.
+load_step_record() {
+  local name='' entry
+  RECORDED=()
+  load_steps_of_earlier_release || return
+  if [[ ! -e "${RUN_DIR}/steps" ]]; then return 0; fi
+  # bash takes a read error for the end of the file, so cat has to tell the two apart.
+  if ! read -r _ 2>/dev/null <"${RUN_DIR}/steps"; then cat -- "${RUN_DIR}/steps" >/dev/null || return; fi
+  while read -r name entry || [[ -n "${name}" ]]; do
+    case "${entry}" in
+      '') ;; # a power cut has torn this line
+      [0-9]*) RECORDED["${name}"]="${entry}" ;;
+      *) RECORDED["${name}"]='' ;;
+    esac
+  done <"${RUN_DIR}/steps"
+}
+
+# Earlier releases left one file for each step, such as 05-remove-host-2-on-host-1.sh.done. Adds those steps to RECORDED.
+load_steps_of_earlier_release() {
+  local file name
+  local -A new_name_of=([clear]='client-clear' [restart]='client-restart' ['start-clients']='clients'
+    [returned]='reattach' [closed]='verify')
+  for file in "${RUN_DIR}"/{*.sh.done,started,cleared,joining,returned,closed,superseded,quorum-intact} \
+    "${RUN_DIR}"/{new-machine,new-node,deploying,from-backup}; do
+    if [[ ! -e "${file}" ]]; then continue; fi
+    name="${file##*/}"
+    if [[ "${name}" =~ ^([0-9]+-)?(.+)-on-"${HOST:-}"\.sh\.done$ ]]; then name="${BASH_REMATCH[2]}"; fi
+    RECORDED["${new_name_of["${name}"]:-${name}}"]=$(get_modification_time "${file}") || return
+  done
+}
+
+# == read-restore-plan.jq
+
+# Converts a restore plan into lines for bash. Line 1 is the plan without its checksum, so that the caller
+# can recompute the checksum. Each further line is NAME VALUE, for a field that the phases use.
+jq_read_restore_plan() {
+  jq '
+    [inputs] | select(length == 1)[0]
+    | del(.checksum), ({checksum, format, steps, fence, survivors} + .promotion + .facts.options
+      + (.facts | {recoveryHost: .host, bundle, recovery, boot, uptime, addresses, fileRevision: .data.fileRevision})
+      + {decisions: [.facts.decisions | to_entries[] | "\(.key)=\(.value)"]}
+      + (.facts.backup | {backupFile: .file, backupRevision: .revision, backupMember: .member})
+      + (.facts.orchestrator | del(.settings))
+      + (.facts.servers | map({"server:\(.id)": [.state, .revision // "unknown"]}) | add)
+      | to_entries[] | select(.value) | "\(.key) \([.value] | flatten | map(tostring) | join(" "))")' "$@"
+}
+
+# ==== 6. Quorum =======================================================================================================
+
+# == fencing.sh
+
+# Asks the operator to confirm that each given server is off, by typing the server's name. Exits if the operator
+# declines. Servers that share a zone are confirmed together, by typing the zone's name.
+confirm_fencing() {
+  local servers="$1" retry="$2"
+  local groups group name host machines verb pronoun question
+  local -a questions
+  warn 'if the unreachable servers are running behind a network partition, a recovery causes split brain'
+  groups=$(group_hosts_by_zone "${servers}")
+  mapfile -t questions <<<"${groups}"
+  for group in "${questions[@]}"; do
+    name="${group%% *}" machines='' verb='Is' pronoun='it'
+    for host in ${group#* }; do
+      if [[ -n "${machines}" ]]; then machines+=' and ' verb='Are' pronoun='them'; fi
+      machines+="${host}${FORMER_ADDRESS_OF["${host}"]:+" at its former address, ${FORMER_ADDRESS_OF["${host}"]},"}"
+    done
+    question="${verb} ${machines} powered off or isolated, with nobody else recovering ${pronoun}? To confirm, type ${name}:"
+    if ! ask_to_confirm "${name}" "${question}"$'\n'; then
+      die 78 "${name} is not confirmed as fenced" "power ${pronoun} off or isolate ${pronoun}, then ${retry}"
+    fi
+  done
+}
+
+# == stale-plan.sh
+
+# Runs when a phase exits. If check.sh has seen the old cluster with a leader, saves that evidence of a network partition
+# with the revision of this host's etcd data. The operator may power that leader off, and no later probe would see it.
+# A dry run saves it only if its restore plan may be applied later: with --save-plan, or under an interactive recover.sh.
+record_old_cluster_leader() {
+  local revision=''
+  if [[ -e "${SCRATCH}/leader-seen" ]]; then revision=$(<"${SCRATCH}/leader-seen"); fi
+  if [[ -z "${revision}" ]]; then return 0; fi
+  if is_dry_run && [[ -z "${OPTIONS['--save-plan']:-}" ]] && ! can_prompt_operator; then return 0; fi
+  run mkdir -p -- plan-recovery
+  run write_file plan-recovery/leader-seen <<<"${revision}"
+}
+
+# Exits because the restore plan is out of date. An interactive recover.sh then makes a new plan for confirmation.
+exit_for_stale_plan() {
+  local change="$1" fix='run this script again'
+  if can_prompt_operator && ! is_dry_run; then exit_to_confirm_again "${change}"; fi
+  if [[ -n "${OPTIONS[--plan]:-}" ]]; then fix='save a new plan with --save-plan FILE. The work done so far is kept'; fi
+  die 75 "this has changed since the restore plan was made: ${change}" "${fix}"
+}
+
+# ==== 7. Archives =====================================================================================================
+# Opens and verifies backups, which may be encrypted, compressed or on a share that hangs. A backup is used only once
+# it is known to be complete and to belong to this cluster.
+
+# == archive.sh
+# Reading backups. An archive is a tar file that starts with manifest.json and ends with snapshot.db. A bare etcd
+# snapshot is a backup too, but contains no certificates or configuration.
+
+# Prints etcdutl's report on a snapshot, or etcdutl's error message if the snapshot is damaged. A crash counts as damage
+# too, because a damaged page can make etcd's database library panic or read beyond the end of the file.
+get_snapshot_status() {
+  local file="$1"
+  local header='invalid database|file size too small|checksum error|version mismatch'
+  local content='integrity check failed|nil bucket|bucket key iteration|panic: |unexpected fault address'
+  get_output_allowing_failure "^[12] .*(${header}|${content})" \
+    with_timeout "${DEADLINE_TRANSFER}" etcdutl snapshot status -w json -- "${file}"
+}
+
+# ==== 8. Swarm ========================================================================================================
+
+# == gossip.sh
+
+# Succeeds if the kernel supports routing rules that match a port. Before 4.17, Linux ignores a rule's protocol and
+# port, and would drop every packet.
+has_port_routing_rule_support() {
+  local release
+  release=$(uname -r) || abort
+  [[ "${release}" =~ ^([0-9]+)\.([0-9]+) ]] || return
+  ((BASH_REMATCH[1] > 4 || (BASH_REMATCH[1] == 4 && BASH_REMATCH[2] >= 17)))
+}
+
+# Succeeds if the routing rule that drops Docker's gossip is in place. Asks the kernel even if this script has not added
+# the rule, because a killed script may have left it behind.
+is_gossip_muted() {
+  local rules
+  if [[ "${HAS_MUTED_GOSSIP:-}" == 'yes' ]]; then return 0; fi
+  rules=$(get_output_allowing_failure 'dump terminated|not supported|does not take any arguments' ip rule list pref 1) || abort
+  [[ "${rules}" == *7946*blackhole* ]]
+}
+
+# == images.sh
+
+has_image() {
+  local image="$1"
+  is_successful '^1 .*(no such (image|object)|invalid reference)' retry_once docker_once image inspect "${image}"
+}
+
+# Prints the image of this host's latest Control Plane container, or nothing if there is no container. This also works
+# on a Swarm worker.
+probe_control_plane_image() {
+  local id
+  id=$(docker_once ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}") || return
+  if [[ -n "${id}" ]]; then docker_once inspect --format '{{.Config.Image}}' "${id}"; fi
+}
+
+# ==== 9. Restore ======================================================================================================
+
+# == backups.sh
+
+# Exits because this host's etcd data cannot be used, and suggests the best backup to restore instead. `file_revision`
+# is the revision of etcd's database file (member/snap/db), if that file is intact.
+die_offering_backups() {
+  local problem="$1" backups="$2" file_revision="$3"
+  local revision created path age best='' database="${DATA_DIR}/etcd/member/snap/db"
+  # Suggest etcd's database file, unless a backup is newer. The file is usually the newest, because it lacks only the
+  # last few changes, which are in etcd's write-ahead log.
+  if [[ -n "${file_revision}" ]]; then
+    info "Database file: revision ${file_revision}, intact: ${database}"
+    revision="${backups%%$'\t'*}"
+    if [[ ! "${revision}" =~ ^[0-9]+$ ]] || ((file_revision >= revision)); then best="${database}"; fi
+  fi
+  while IFS=$'\t' read -r revision created path; do
+    if [[ -z "${path}" ]]; then continue; fi
+    age=$(format_time_since "${created}")
+    info "Backup: revision ${revision}, age ${age}: ${path}"
+    if [[ -z "${best}" ]]; then best="${path}"; fi
+  done <<<"${backups}"
+  if [[ -n "${BACKUP_FILE:-}" ]]; then
+    info "Backup: revision ${BACKUP_REVISION}, from the inventory: ${BACKUP_FILE}"
+  fi
+  info 'If another server has intact data, recover there instead: a backup loses every change made since it was taken'
+  exit_to_prompt_for_option "A backup is needed: ${problem}" --from "${best}"
+  printf -v best '%q' "${best:-FILE}"
+  die 78 "${problem}" "restore a backup: bash recover.sh --from ${best}"
+}
+
+# == own-data.sh
+
+# Prints whether a process is `running` or has `exited`.
+probe_process() {
+  local pid="$1"
+  if [[ -d "/proc/${pid}" ]]; then echo running; else echo exited; fi
+}
+
+append_checksum() {
+  local file="$1"
+  openssl dgst -sha256 -binary -out "${SCRATCH}/checksum" "${file}" && cat -- "${SCRATCH}/checksum" >>"${file}" \
+    && flush_to_disk "${file}"
+}
+
+# Tells the operator that the restore loses any etcd change after the given revision.
+report_possible_etcd_data_loss() {
+  local revision="$1"
+  local discarded
+  discarded=$(sed -n 's/.*discarding uncommitted.*entries":\([0-9]*\).*/\1/p' "${RUN_DIR}/etcd.log")
+  report_data_loss 'At risk' "any change after revision ${revision} that only the lost servers committed (unconfirmed log entries here: ${discarded:-0})"
+}
+
+# == snapshot.sh
+
+# Prints the revision, creation time and path of each local backup that the restore plan lists.
+list_backups_in_restore_plan() {
+  jq -r '.facts.backups[] | "\(.revision // "unknown")\t\(.created // "unknown")\t\(.path)"' "${SCRATCH}/restore-plan.json"
+}
+
+# Exits because etcd cannot use this host's data, and offers the backups that check.sh has found.
+# Rarely: this host's data cannot be used
+die_of_unusable_data() {
+  local problem="$1"
+  local backups
+  backups=$(list_backups_in_restore_plan)
+  die_offering_backups "${problem}" "${backups}" "${RESTORE[fileRevision]:-}"
+}
+
 # ---- runtime: the same in every script that can make a change
 
 main() {
@@ -3323,10 +3368,9 @@ main() {
 # Prints a step's title and calls the step's function. A dry run does not call the function, but lists the changes that
 # it may make. If the title has further lines with details, a dry run prints those lines instead of the changes.
 step() {
-  local title line
+  local title line action=("${@:2}")
   local -a plan
   { IFS= read -r title && mapfile -t plan; } <<<"$1"
-  shift
   print_review_section_title # the previous step may have run a script that printed another title
   record_event step title="${title}"
   # Hide a leading step number such as 2.3, because the operator could mistake it for the number in a script's name. The
@@ -3335,12 +3379,12 @@ step() {
   if is_dry_run; then
     print_dry_run_detail "  ${title}"
     for line in "${plan[@]}"; do print_dry_run_detail "    ${line}"; done
-    if ((${#plan[@]} == 0)); then show_planned_changes "$*"; fi
+    if ((${#plan[@]} == 0)); then show_planned_changes "${action[*]}"; fi
   else
     if is_screen_quiet; then notify_heartbeat "step ${title}"; else print_line "${title}"; fi
     for line in "${plan[@]}"; do narrate "  ${line}"; done
     CURRENT_STEP="${title}"
-    "$@"
+    "${action[@]}"
   fi
 }
 
@@ -3391,12 +3435,16 @@ list_effects_to_confirm() {
   fi
 }
 
+# Creates the data directory of a new machine.
+# Trusted: the directory is empty.
+create_data_dir() { mkdir -p -- "${DATA_DIR}"; }
+
 # Moves the log from memory to the data directory. Nothing is written to disk until the preflight checks have passed.
 move_log_to_disk() {
   local given_options="$1"
   local queue="${EVENT_QUEUE}" login=''
   if [[ ! -d "${DATA_DIR}" ]]; then
-    mkdir -p -- "${DATA_DIR}"
+    create_data_dir
     lock_and_enter_data_dir
   fi
   mkdir -p -- plan-recovery
@@ -3484,6 +3532,7 @@ report_interrupt() {
 }
 
 # Runs on every exit. Stops this script's background jobs, and deletes its temporary files, which may contain secrets.
+# Trusted: the hooks that it runs by name are functions of this script, and are checked like all others.
 clean_up() {
   local status="$1"
   local hook

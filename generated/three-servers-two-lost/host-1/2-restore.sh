@@ -26,10 +26,9 @@ awk '/\r$/ { exit } /^main "\$@"$/ { whole = 1 } END { exit !whole }' "$0" || # 
 # Contents. Search for a heading to go there.
 #   ---- values       the values from the inventory. Everything below them is the same on every host
 #   ---- main         the list of preflight checks, and the list of steps. Start here
-#   #### Steps        every change on the usual path, in the order of the steps
-#   #### Checks       what the usual path reads and requires. A review of that path can stop here
-#   #### Rarer paths  what only an unusual incident or a failure reaches
-#   #### Helpers      messages, options, waits and files, which all scripts share
+#   #### Core         the changes, guards and rules of the usual path, in the order in which they run
+#   #### Rarer core   the same for an unusual incident or a failure. A review can stop here
+#   #### Read-only    observing, waiting and printing. plan compile has checked that it changes nothing
 #   ---- runtime      the dry run, the lock, the log and error handling, which the scripts share
 #
 # Changes, by step. Paths are relative to /data/pgedge/control-plane. Addresses are those of the inventory.
@@ -125,76 +124,7 @@ swap_in_restored_data() {
 
 # ---- functions
 
-# #### Steps ###########################################################################################################
-
-# ==== 2. Addresses ====================================================================================================
-# A host may come back at a different address from the one in the inventory. The variables that contain addresses are
-# rewritten when a script starts, so all other functions, and the dry run's list of changes, use the current address.
-#
-# Sets: FORMER_ADDRESS_OF, SAVED_ADDRESS_CHANGES
-# State in plan-recovery/, on disk or in etcd: addresses
-
-# == changes.sh
-
-# Prints the changes that this script may make, with current addresses and values filled in. Given '', prints every
-# change with the conditions under which it happens. Given a step's command, prints only that step's changes, for a dry
-# run. The conditions are then left out, because a dry run shows only the steps that would run.
-# Each row of CHANGES is FUNCTION|OPTION|CONDITIONS|CHANGE. A row with an OPTION is skipped unless that flag was given.
-show_planned_changes() {
-  local step_command="$1"
-  local row name flag conditions change
-  local -a printed=()
-  for row in "${CHANGES[@]}"; do
-    IFS='|' read -r name flag conditions change <<<"${row}"
-    if [[ -n "${flag}" && -z "${OPTIONS["${flag}"]:-}" ]]; then continue; fi
-    if ! is_listed "${name}" "${step_command:-${name}}"; then continue; fi
-    if [[ -z "${step_command}" ]]; then change+="${conditions}"; fi
-    if is_one_of "${change}" "${printed[@]}"; then continue; fi
-    printed+=("${change}")
-    if has_any_address_changed; then change=$(replace_former_addresses . <<<"${change}"); fi
-    change=$(fill_in_variables "${change}")
-    print_dry_run_detail "    ${change}"
-  done
-}
-
-# Replaces each %{NAME} and %{TABLE[key]} in a text with that variable's value, without running the text as shell code.
-# If a variable has no value yet, its name is printed instead.
-fill_in_variables() {
-  local filled="$1"
-  local pattern unread reference
-  for pattern in '%\{([A-Za-z_]+)\}(.*)' '%\{([A-Z_]+_OF\[[a-z0-9-]+\])\}(.*)'; do
-    unread="${filled}" filled=''
-    while [[ "${unread}" =~ ${pattern} ]]; do
-      reference="${BASH_REMATCH[1]}"
-      filled+="${unread%"${BASH_REMATCH[0]}"}${!reference:-\$${reference}}"
-      unread="${BASH_REMATCH[2]}"
-    done
-    filled+="${unread}"
-  done
-  printf '%s\n' "${filled}"
-}
-
-# == new-addresses.sh
-# A host has "moved" if its IP address differs from the inventory's. Each script begins by putting the new addresses
-# into its address variables. The rest of the script can then ignore moves.
-#
-# A script learns of moves from --address, --moved, the API's list of hosts, and the file plan-recovery/addresses.
-# Each script saves the known moves in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
-
-has_any_address_changed() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
-
-# Replaces the former address of each moved host with its new address, in the lines that match a pattern. Reads standard
-# input, and prints all lines.
-replace_former_addresses() {
-  local line_pattern="$1"
-  local host former boundary program=''
-  for host in "${!FORMER_ADDRESS_OF[@]}"; do
-    former="${FORMER_ADDRESS_OF["${host}"]}" boundary='[^0-9A-Za-z.-]'
-    if [[ "${former}" == *:* ]]; then boundary='[^0-9A-Za-z.:]'; fi
-    program+="/${line_pattern}/s/(^|${boundary})${former//./\\.}(${boundary}|\$)/\\1${ADDRESSES_OF["${host}"]%% *}\\2/g;"
-  done
-  sed -E "${program}"
-}
+# #### Core ############################################################################################################
 
 # ==== 5. State ========================================================================================================
 # What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
@@ -202,48 +132,6 @@ replace_former_addresses() {
 #
 # Sets: PLAN, RECORDED, RECOVERY_ID, RUN_DIR
 # State in $RUN_DIR: attempt, before, copying, id, steps, undone
-
-# == set-aside.sh
-# A recovery deletes no data. It moves the old files into the directory RUN_DIR/before, so a rollback can put them back.
-
-# Moves files or directories from the data directory into RUN_DIR/before. Nothing there is overwritten: if an earlier
-# attempt has already used the name, the file goes to RUN_DIR/attempt-N instead.
-set_aside() {
-  local name target attempt
-  for name in "$@"; do
-    if [[ ! -e "${name}" ]]; then continue; fi
-    target="${RUN_DIR}/before" attempt=0
-    while [[ -e "${target}/${name}" ]]; do
-      attempt=$((attempt + 1))
-      target="${RUN_DIR}/attempt-${attempt}"
-    done
-    run mkdir -p -- "${target}"
-    # Change: mv ${name} ${RUN_DIR}/... (into before/, overwriting nothing)
-    run mv -T -- "${name}" "${target}/${name}"
-  done
-}
-
-# Copies files or directories from the data directory into RUN_DIR/before, for a rollback. An existing copy is kept.
-copy_for_rollback() {
-  local name
-  run mkdir -p -- "${RUN_DIR}/before"
-  for name in "$@"; do
-    if [[ ! -e "${RUN_DIR}/before/${name}" ]]; then copy_atomically "${name}" "${RUN_DIR}/before/${name}"; fi
-  done
-}
-
-# Copies a file or directory so that the copy appears complete or not at all, even across a power cut.
-copy_atomically() {
-  local source="$1" target="$2"
-  run rm -rf -- "${RUN_DIR:?}/copying"
-  run cp -a -- "${source}" "${RUN_DIR}/copying"
-  run flush_tree_to_disk "${RUN_DIR}/copying"
-  run mv -T -- "${RUN_DIR}/copying" "${target}"
-}
-
-# #### Checks ##########################################################################################################
-
-# ==== 5. State ========================================================================================================
 
 # == phases.sh
 # Lets phases 2 to 4 verify that nothing has changed since phase 1. For that, phase 1 ends by saving a checkpoint: the
@@ -267,73 +155,8 @@ require_finished_phase_1() {
   require_matching_recovery_number
 }
 
-# Exits with status 0 if this phase is already done, or if the Control Plane has been started on the restored data.
-# Phases 2 and 3 modify etcd's files directly, so they must never run once the Control Plane has used those files.
-exit_if_phase_done() {
-  if has_started_restored_cluster; then exit_already_done; fi
-  exit_if_done
-}
-
 # == run-directory.sh
 # Each recovery has a directory on each host, RUN_DIR. These functions choose it and create it.
-
-# Succeeds if the named file exists in RUN_DIR. To learn how far a recovery has come, use get_recovery_state instead.
-has_recovery_file() {
-  local name="$1"
-  [[ -e "${RUN_DIR}/${name}" ]]
-}
-
-# Tells the operator that this script has nothing left to do, and exits with status 0.
-exit_already_done() {
-  if [[ -n "${PLAN_SCRATCH:-}" ]]; then exit 0; fi # the calling phase prints the message
-  if is_run_by_recover_sh; then info 'Already done'; else info "Already done. Next: ${NEXT}"; fi
-  exit 0
-}
-
-# Exits successfully if this script has already finished for its target host, in the current recovery.
-exit_if_done() {
-  if has_recorded_step "${JOB}${TARGET:+-${TARGET}}"; then exit_already_done; fi
-}
-
-# Succeeds if this bundle may continue the recovery with the given ID. The recovery must have begun on RECOVERY_HOST,
-# with this bundle or with one that differs only in its timeouts. Such bundles have different IDs (PLAN), so they are
-# recognized by PLAN_FAMILY: a digest that ignores timeouts, and is part of every new recovery ID.
-is_recovery_of_this_bundle() {
-  local recovery_id="$1"
-  [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ ]] \
-    || [[ "${recovery_id}" =~ ^"${CLUSTER}-${RECOVERY_HOST}"-[0-9a-f]+-[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
-}
-
-# Lets a bundle that was recompiled with other timeouts continue the current recovery. Sets PLAN, this bundle's ID, to
-# the ID of the bundle that began the recovery, because the recovery's directory is named after that ID.
-use_bundle_id_of_current_recovery() {
-  local directory
-  directory=$(get_current_recovery_dir plan-recovery)
-  if [[ "${directory}" =~ -[0-9]+$ ]] && is_recovery_of_this_bundle "$(<"${directory}/id")"; then
-    directory="${directory##*/}"
-    PLAN="${directory%-*}"
-  fi
-}
-
-# Sets RUN_DIR to this bundle's highest-numbered recovery directory, plan-recovery/PLAN-N. If none exists, N is 1.
-select_latest_recovery_dir() {
-  local directory latest=1
-  use_bundle_id_of_current_recovery
-  for directory in "plan-recovery/${PLAN}"-*; do
-    if [[ "${directory#"plan-recovery/${PLAN}-"}" =~ ^[1-9][0-9]*$ ]] && ((BASH_REMATCH[0] > latest)); then
-      latest="${BASH_REMATCH[0]}"
-    fi
-  done
-  RUN_DIR="plan-recovery/${PLAN}-${latest}"
-}
-
-# Sets RUN_DIR to the directory of this host's most recent recovery. If another bundle began that recovery, or if there
-# is none, uses the highest-numbered recovery directory of this bundle instead.
-select_current_recovery_dir() {
-  use_bundle_id_of_current_recovery
-  RUN_DIR=$(get_current_recovery_dir plan-recovery)
-  if [[ "${RUN_DIR}" != "plan-recovery/${PLAN}"-* ]]; then select_latest_recovery_dir; fi
-}
 
 # Exits if --incident names a different recovery than the one in RUN_DIR.
 require_matching_recovery_number() {
@@ -341,158 +164,6 @@ require_matching_recovery_number() {
   if [[ "${OPTIONS[--incident]:-${number}}" != "${number}" ]]; then
     die 78 "the latest recovery is number ${number}, not ${OPTIONS[--incident]}" 'leave out --incident'
   fi
-}
-
-# == progress.sh
-# Works out how far a recovery has come on this host, from its record of finished steps.
-# Two facts count even if the record lacks them: the original data has been set aside, and the start guard is open. A
-# power cut can come between a change and its line in the record, and the record may have been deleted by accident.
-
-# Prints the state of the recovery in a directory. That is its stage (see get_recovery_stage), or one of these:
-#   quorum-intact   the recovery only replaces hosts of a cluster that has kept its quorum, so nothing was restored
-#   superseded      a later recovery has begun
-#   rolling-back    a rollback has begun
-#   rolled-back     the rollback has finished
-get_recovery_state() {
-  local RUN_DIR="$1"
-  local -A RECORDED
-  load_step_record || return
-  if [[ -n "${RECORDED['quorum-intact']:-}" ]]; then
-    echo quorum-intact
-  elif [[ -n "${RECORDED[superseded]:-}" ]]; then
-    echo superseded
-  elif [[ -n "${RECORDED[undo]:-}" || "${RUN_DIR##*/}" == *.undone* ]]; then
-    echo rolled-back
-  elif [[ -e "${RUN_DIR}/undone" ]]; then
-    echo rolling-back
-  else
-    get_recovery_stage "${RUN_DIR}"
-  fi
-}
-
-# Prints the furthest stage that the recovery in a directory has reached, even if it was rolled back or superseded.
-#   on the recovery host   none, begun, restored, started (the restored cluster may have accepted writes), finished
-#   on any other host      none, begun, cleared (the host has set its old etcd data aside), rejoined
-get_recovery_stage() {
-  local RUN_DIR="$1"
-  local -A RECORDED
-  load_step_record || return
-  if [[ -n "${RECORDED[verify]:-}" ]]; then
-    echo finished
-  elif [[ -n "${RECORDED[started]:-}${RECORDED[start]:-}" ]] || has_allowed_restored_etcd_start "${RUN_DIR}"; then
-    echo started
-  elif [[ -n "${RECORDED[reattach]:-}${RECORDED[join]:-}" ]] \
-    || [[ -n "${RECORDED['client-clear']:-}${RECORDED['client-restart']:-}" ]]; then
-    echo rejoined
-  elif [[ -n "${RECORDED[cleared]:-}" ]]; then
-    echo cleared
-  elif [[ -n "${RECORDED[restore]:-}${RECORDED[rewrite]:-}" || -e "${RUN_DIR}/before/etcd" ]]; then
-    echo restored
-  elif [[ -n "${RECORDED[prepare]:-}" ]] || has_any_file "${RUN_DIR}"/{id,before}; then
-    echo begun
-  else
-    echo none
-  fi
-}
-
-# Succeeds if this is the recovery host, and phase 4 has allowed its Control Plane to start. Two things must exist:
-#   joined/RECOVERY_ID   the directory that the start guard requires. Phase 4 creates it, but so does a rejoining host
-#   source               a file that only the recovery host has
-has_allowed_restored_etcd_start() {
-  local directory="$1"
-  [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
-}
-
-# Prints the directory of the latest recovery under plan-recovery/, whichever bundle began it, or nothing. Recoveries
-# are compared by modification time, because their numbers restart at 1 on a rebuilt recovery host.
-get_current_recovery_dir() {
-  local parent="$1"
-  local RUN_DIR current=''
-  local -A RECORDED
-  for RUN_DIR in "${parent}"/*-[0-9]*; do # avoids snapshots/, which may be a network mount that hangs
-    if [[ ! -e "${RUN_DIR}/id" ]]; then continue; fi
-    load_step_record || return
-    if [[ -n "${RECORDED[superseded]:-}" ]]; then continue; fi
-    if [[ -z "${current}" || "${RUN_DIR}/id" -nt "${current}/id" ]]; then current="${RUN_DIR}"; fi
-  done
-  printf '%s\n' "${current}"
-}
-
-# Succeeds if the recovery in RUN_DIR is in one of these states.
-is_recovery_in_state() {
-  local state
-  state=$(get_recovery_state "${RUN_DIR}") || abort
-  is_one_of "${state}" "$@"
-}
-
-# Succeeds if the recovery in RUN_DIR cannot be continued: it was rolled back or superseded, or restored nothing.
-is_recovery_abandoned() { is_recovery_in_state rolling-back rolled-back superseded quorum-intact; }
-
-# Succeeds if the furthest stage that the current recovery has reached, such as `restored`, is one of the arguments.
-has_recovery_stage() {
-  local stage
-  stage=$(get_recovery_stage "${RUN_DIR}") || abort
-  is_one_of "${stage}" "$@"
-}
-
-has_started_restored_cluster() { has_recovery_stage started finished; }
-
-# == steps.sh
-# The record of finished steps: the file `steps` in a recovery's directory. It lets an interrupted script continue.
-# Each line is `STEP TIME [RESULT]`, or `STEP forgotten` if the step has to run again. A later line replaces an earlier
-# one. A script that finishes is recorded under the name of its job, such as `restore`.
-
-# Adds a step to the record, with an optional result.
-record_step() {
-  local name="$1" result="${2:-}"
-  local now
-  now=$(date +%s)
-  run append_line "${RUN_DIR}/steps" "${name} ${now}${result:+ ${result}}"
-}
-
-# Adds a step to the record, unless it is there already.
-record_step_once() {
-  local name="$1"
-  if ! has_recorded_step "${name}"; then record_step "${name}"; fi
-}
-
-# Succeeds if the record has the given step.
-has_recorded_step() {
-  local name="$1"
-  local -A RECORDED
-  load_step_record || abort
-  [[ -n "${RECORDED["${name}"]:-}" ]]
-}
-
-# Reads the record in RUN_DIR into RECORDED, which maps each step to `TIME [RESULT]`. The caller declares that array.
-load_step_record() {
-  local name='' entry
-  RECORDED=()
-  load_steps_of_earlier_release || return
-  if [[ ! -e "${RUN_DIR}/steps" ]]; then return 0; fi
-  # bash takes a read error for the end of the file, so cat has to tell the two apart.
-  if ! read -r _ 2>/dev/null <"${RUN_DIR}/steps"; then cat -- "${RUN_DIR}/steps" >/dev/null || return; fi
-  while read -r name entry || [[ -n "${name}" ]]; do
-    case "${entry}" in
-      '') ;; # a power cut has torn this line
-      [0-9]*) RECORDED["${name}"]="${entry}" ;;
-      *) RECORDED["${name}"]='' ;;
-    esac
-  done <"${RUN_DIR}/steps"
-}
-
-# Earlier releases left one file for each step, such as 05-remove-host-2-on-host-1.sh.done. Adds those steps to RECORDED.
-load_steps_of_earlier_release() {
-  local file name
-  local -A new_name_of=([clear]='client-clear' [restart]='client-restart' ['start-clients']='clients'
-    [returned]='reattach' [closed]='verify')
-  for file in "${RUN_DIR}"/{*.sh.done,started,cleared,joining,returned,closed,superseded,quorum-intact} \
-    "${RUN_DIR}"/{new-machine,new-node,deploying,from-backup}; do
-    if [[ ! -e "${file}" ]]; then continue; fi
-    name="${file##*/}"
-    if [[ "${name}" =~ ^([0-9]+-)?(.+)-on-"${HOST:-}"\.sh\.done$ ]]; then name="${BASH_REMATCH[2]}"; fi
-    RECORDED["${new_name_of["${name}"]:-${name}}"]=$(get_modification_time "${file}") || return
-  done
 }
 
 # ==== 6. Quorum =======================================================================================================
@@ -517,120 +188,249 @@ require_guards_to_pass() {
 }
 
 # Runs check.sh with the given options, and exits if it fails.
+# Trusted: check.sh is read-only.
 run_check() {
   EXIT_HOOKS+=(record_old_cluster_leader)
   run_script_for_phase check.sh --host "${HOST}" "$@" >&3
 }
 
-# Runs when a phase exits. If check.sh has seen the old cluster with a leader, saves that evidence of a network partition
-# with the revision of this host's etcd data. The operator may power that leader off, and no later probe would see it.
-# A dry run saves it only if its restore plan may be applied later: with --save-plan, or under an interactive recover.sh.
-record_old_cluster_leader() {
-  local revision=''
-  if [[ -e "${SCRATCH}/leader-seen" ]]; then revision=$(<"${SCRATCH}/leader-seen"); fi
-  if [[ -z "${revision}" ]]; then return 0; fi
-  if is_dry_run && [[ -z "${OPTIONS['--save-plan']:-}" ]] && ! can_prompt_operator; then return 0; fi
-  run mkdir -p -- plan-recovery
-  run write_file plan-recovery/leader-seen <<<"${revision}"
+# ==== 1. Base =========================================================================================================
+# Messages, options, waits, tools and files. Nothing here knows about a cluster.
+# An error says what failed and what to do next. Every wait has a limit. Data is renamed, never deleted.
+#
+# Sets: BUNDLED_TOOLS_DIR, EXIT_HOOKS, HEARTBEAT_PID, OPTIONS, PATH, PLAN_HEARTBEAT_FD, PLAN_TERMINAL_RELAY,
+#   PLAN_VERIFIED_TOOLS, WAIT_FACTOR
+
+# == data-directory.sh
+
+# Writes standard input to a file, which appears complete or not at all, even across a power cut.
+# Changes for its caller: writes the given file.
+write_file() {
+  local path="$1"
+  cat >"${path}.new"
+  flush_to_disk "${path}.new"
+  mv -T -- "${path}.new" "${path}"
+  flush_to_disk "${path%/*}"
+}
+
+# == time.sh
+# Every wait has a time limit, which --wait-factor multiplies for a slow disk or network. Callers pass the normal number
+# of seconds, and the functions in this file multiply it by WAIT_FACTOR.
+
+# Terminates the latest job's whole process group, because older releases of uutils' timeout leave their program running.
+# Trusted: it signals only processes that this script has started.
+stop_latest_job_and_exit() {
+  kill -- "$!" "-$!" 2>/dev/null || true
+  exit 130
+}
+
+# == child-scripts.sh
+# Some jobs, such as promotion and row repair, are scripts of their own, which other scripts start as one of their steps.
+
+# Runs another recovery script under this script's lock, and returns its exit status. The child runs in the background,
+# because bash delays signal handlers during a foreground command. The argument `name` is used for the child's PID file,
+# so that parallel children do not share a file.
+# Changes for its caller: starts the given script.
+run_child_script() {
+  local name="$1" script="$2" arguments=("${@:3}")
+  local pid_file="${SHARED_SCRATCH}/child-script.${name}" status=0
+  if ! is_complete_script "${script}"; then die 69 "${script} is missing or incomplete" 'copy the reviewed bundle again'; fi
+  PLAN_LOCK_FD="${LOCK_FD}" bash "${script}" "${arguments[@]}" <&0 &
+  echo "$!" >"${pid_file}"
+  wait "$!" || status=$?
+  rm -f -- "${pid_file}" || abort
+  if ((status == 137)); then die 75 "${script##*/} was killed, and could not finish" 'run this script again'; fi
+  return "${status}"
+}
+
+# Runs another script of this bundle, and exits if it fails. Passes on common options such as --verbose.
+# Changes for its caller: starts the given script.
+run_bundle_script() {
+  local name="${1##*/}" script="${SELF%/*/*}/$1" arguments=("${@:2}")
+  local given status=0
+  local -a options=()
+  given=$(list_given_options --address --moved --incident --verbose --wait-factor)
+  if [[ -n "${given}" ]]; then mapfile -t options <<<"${given}"; fi
+  EXIT_HOOKS+=(stop_child_scripts)
+  run_child_script "${name%.sh}" "${script}" "${arguments[@]}" "${options[@]}" || status=$?
+  # Status 3 is a success: the dry run has passed. On a failure, exit silently, as the child has printed its own error.
+  if ((status != 0 && status != 3)); then exit "$((status == 1 ? 70 : status))"; fi
+}
+
+# Runs check.sh, or a script in rare/, from one of phases 1 to 4. The child shares the phase's temporary directory, so a
+# backup is extracted only once, and the operator enters the backup key only once.
+# Changes for its caller: starts the given script.
+run_script_for_phase() { PLAN_SCRATCH="${SCRATCH}" run_bundle_script "$@"; }
+
+# Stops the child scripts and waits for them, so that no child makes a change after this script has exited.
+# Trusted: it signals only processes that this script has started.
+stop_child_scripts() {
+  local pid_file pid
+  for pid_file in "${SCRATCH}"/child-script.*; do
+    if ! read -r pid <"${pid_file}" || ! kill "${pid}"; then continue; fi
+    wait_for_process "${DEADLINE_FRESH}" "${pid}"
+  done
 }
 
 # ==== 5. State ========================================================================================================
 
 # == set-aside.sh
+# A recovery deletes no data. It moves the old files into the directory RUN_DIR/before, so a rollback can put them back.
 
-is_original_etcd_moved_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
-
-# Prints the current path of the original etcd directory, which this recovery may already have moved aside.
-get_original_data_dir() {
-  if is_original_etcd_moved_aside; then echo "${RUN_DIR}/before/etcd"; else echo etcd; fi
-}
-
-# ==== 2. Addresses ====================================================================================================
-
-# == new-addresses.sh
-
-# Updates the address variables of hosts whose IP address has changed. Reads the file plan-recovery/addresses, and then
-# the options --moved and --address, which override it. The file comes from the first given data directory that has it.
-load_new_addresses() {
-  local directory host former address move
-  local moves="${OPTIONS[--moved]:-}"
-  declare -gA FORMER_ADDRESS_OF=()
-  for directory in "$@"; do
-    if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
-    while read -r host former address; do
-      # Apply a saved move only if the inventory still has the old address. Otherwise the bundle is newer than the move.
-      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then set_host_address "${host}" "${address}"; fi
-    done <"${directory}/plan-recovery/addresses"
-    break
-  done
-  # shellcheck disable=SC2034  # only the scripts that save address changes read it
-  SAVED_ADDRESS_CHANGES=$(if has_any_address_changed; then list_address_changes; fi)
-  if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
-  for move in ${moves//,/ }; do
-    require_valid_new_address "${move%%=*}" "${move#*=}"
-    set_host_address "${move%%=*}" "${move#*=}"
+# Moves files or directories from the data directory into RUN_DIR/before. Nothing there is overwritten: if an earlier
+# attempt has already used the name, the file goes to RUN_DIR/attempt-N instead.
+set_aside() {
+  local name target attempt
+  for name in "$@"; do
+    if [[ ! -e "${name}" ]]; then continue; fi
+    target="${RUN_DIR}/before" attempt=0
+    while [[ -e "${target}/${name}" ]]; do
+      attempt=$((attempt + 1))
+      target="${RUN_DIR}/attempt-${attempt}"
+    done
+    run mkdir -p -- "${target}"
+    # Change: mv ${name} ${RUN_DIR}/... (into before/, overwriting nothing)
+    run mv -T -- "${name}" "${target}/${name}"
   done
 }
 
-require_valid_new_address() {
-  local host="$1" address="$2"
-  local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
-  if [[ -z "${known}" ]]; then
-    die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
-  elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
-    die 64 "${address} is not an IP address that other hosts can reach" "to list the addresses of ${host}, run there: ip -o address"
-  elif ! is_ip_address "${known%% *}"; then
-    die 64 "the inventory has a host name for ${host} (${known%% *}), not an IP address" \
-      "make that name resolve to ${address}, and leave ${host} out of --address and --moved"
-  elif ! is_same_ip_version "${address}" "${known%% *}"; then
-    die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
-  fi
-  # Reject an address of another machine. Two hosts with the same old address run on one machine, so they may share the
-  # new address too.
-  machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
-  for other in "${!ADDRESSES_OF[@]}"; do
-    other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
-    if [[ "${other_machine}" != "${machine}" ]] && is_listed "${address}" "${other_machine} ${ADDRESSES_OF["${other}"]}"; then
-      die 78 "${address} is, or was, the address of ${other}" "give ${host} an address of its own"
+# Copies files or directories from the data directory into RUN_DIR/before, for a rollback. An existing copy is kept.
+# Changes for its caller: adds to RUN_DIR/before.
+copy_for_rollback() {
+  local name
+  run mkdir -p -- "${RUN_DIR}/before"
+  for name in "$@"; do
+    if [[ ! -e "${RUN_DIR}/before/${name}" ]]; then copy_atomically "${name}" "${RUN_DIR}/before/${name}"; fi
+  done
+}
+
+# Copies a file or directory so that the copy appears complete or not at all, even across a power cut.
+# Changes for its caller: creates the given target.
+copy_atomically() {
+  local source="$1" target="$2"
+  run rm -rf -- "${RUN_DIR:?}/copying"
+  run cp -a -- "${source}" "${RUN_DIR}/copying"
+  run flush_tree_to_disk "${RUN_DIR}/copying"
+  run mv -T -- "${RUN_DIR}/copying" "${target}"
+}
+
+# ==== 1. Base =========================================================================================================
+
+# == heartbeat.sh
+# Prints "Still working" whenever a script has printed nothing for a while, so that it does not appear to hang.
+
+# Prints "Still working" after every 15 s of silence. Reads events from standard input: `output` resets the timer,
+# `step TITLE` names a step that is not on the screen, and `question PID` pauses the notices during a prompt. If the SSH
+# session drops during a prompt, this kills the prompting process, so that the script releases its lock.
+# Trusted: it signals only the process of this script that waits at a prompt.
+print_still_working_notices() {
+  local event last='output' step='' silent=0 status
+  while kill -0 "$$"; do
+    status=0
+    read -rt 15 event || status=$?
+    if ((status == 0)) && [[ "${event}" == 'step '* ]]; then
+      step=": ${event#step }"
+    elif ((status == 0)); then
+      last="${event}" silent=0
+    elif ((status <= 128)); then
+      break # the script has exited
+    elif [[ "${last}" == 'output' ]] && kill -0 "$$"; then
+      silent=$((silent + 15))
+      print_line "Still working (${silent} s)${step}"
+    elif [[ "${last}" == 'question '* ]] && has_session_dropped; then
+      kill "${last#question }" || true
     fi
   done
 }
 
-# Replaces a host's address in every variable that contains it, and remembers the former address. Variables that this
-# script does not define are skipped.
-set_host_address() {
-  local host="$1" address="$2"
-  local current="${ADDRESSES_OF["${host}"]%% *}" name
-  local -a names=()
-  for name in ADDRESSES_OF API_URL_OF CLIENT_URL_OF PEER_URL_OF; do
-    if declare -p "${name}" &>/dev/null; then names+=("${name}[${host}]"); fi
+# == tools.sh
+
+# Puts the tools that ship in the bundle first in PATH, after verifying their checksums, and sets BUNDLED_TOOLS_DIR.
+# Trusted: it puts only the reviewed tools in PATH.
+use_bundled_tools() {
+  local architecture expected folder
+  if ((${#BUNDLED_TOOLS[@]} == 0)); then return; fi
+  architecture=$(uname -m)
+  architecture="${architecture/#x86_64/amd64}"
+  architecture="${architecture/#aarch64/arm64}"
+  expected=$(printf '%s\n' "${BUNDLED_TOOLS[@]}" | grep "  ${architecture}/") || expected=''
+
+  for folder in "${SELF%/*}"{,/..}; do
+    if [[ -z "${expected}" || ! -f "${folder}/SHA256SUMS" || ! -d "${folder}/tools/${architecture}" ]]; then
+      continue
+    fi
+    BUNDLED_TOOLS_DIR=$(realpath -- "${folder}/tools/${architecture}")
+    require_bundled_tool_checksums "${folder}/tools" "${architecture}" "${expected}"
+    PATH="${BUNDLED_TOOLS_DIR}:${PATH}"
+    debug "Using the bundled tools in ${BUNDLED_TOOLS_DIR}"
+    return
   done
-  if [[ "${host}" == "${HOST:-}" ]]; then names+=(ADDRESS API_URL CLIENT_URL PEER_URL); fi
-  if [[ "${host}" == "${RECOVERY_HOST:-}" ]]; then names+=(RECOVERY_{API,ETCD,MANAGER}); fi
-  for name in "${names[@]}"; do
-    if [[ -n "${!name:-}" ]]; then printf -v "${name}" '%s' "${!name/"${current}"/${address}}"; fi
-  done
-  FORMER_ADDRESS_OF["${host}"]="${FORMER_ADDRESS_OF["${host}"]:-${current}}"
-  if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
+  info "This copy of the bundle has no tools/${architecture}: using this host's tools"
 }
 
-# Saves the known address changes in plan-recovery/addresses, for later scripts.
-record_new_addresses() {
-  local moves
-  if ! has_any_address_changed && [[ -z "${SAVED_ADDRESS_CHANGES}" ]]; then return 0; fi
-  moves=$(list_address_changes)
-  if [[ "${moves}" != "${SAVED_ADDRESS_CHANGES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
+# Verifies the checksums of the bundled tools. Skips the check if a parent script, such as recover.sh, has made it and
+# no tool has changed since. Hashing takes about a second, which would prolong the outage in each of phases 2 to 4.
+require_bundled_tool_checksums() {
+  local folder="$1" architecture="$2" expected="$3"
+  local files found
+  if files=$(get_file_attributes '%p %D %i %s %C@' "${BUNDLED_TOOLS_DIR}"/* 2>&1) \
+    && [[ "${PLAN_VERIFIED_TOOLS:-}" == "${expected} ${files}" ]]; then
+    return
+  fi
+  debug 'Verifying the bundled tools'
+  found=$(cd -- "${folder}" && get_output_allowing_failure '^1 .*(no such file|is a directory)' sha256sum -- "${architecture}"/*)
+  if [[ "${found}" != "${expected}" ]]; then
+    die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \
+      "copy the reviewed bundle again, or remove its tools/ to use this host's tools"
+  fi
+  require_executable_tools "${BUNDLED_TOOLS_DIR}"
+  export PLAN_VERIFIED_TOOLS="${expected} ${files}"
 }
 
-# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host whose IP address differs from the one in the inventory.
-list_address_changes() {
-  local moved_host
-  for moved_host in "${!FORMER_ADDRESS_OF[@]}"; do
-    echo "${moved_host} ${FORMER_ADDRESS_OF["${moved_host}"]} ${ADDRESSES_OF["${moved_host}"]%% *}"
-  done | sort
+# #### Rarer core ######################################################################################################
+
+# ==== 1. Base =========================================================================================================
+
+# == heartbeat.sh
+
+# Kills the process that prints "Still working", and waits for it to exit.
+# Trusted: it signals only processes that this script has started.
+stop_heartbeat() {
+  if [[ -z "${HEARTBEAT_PID:-}" ]]; then return 0; fi
+  kill -KILL "${HEARTBEAT_PID}"
+  wait_for_killed_processes "${HEARTBEAT_PID}"
 }
 
-# #### Rarer paths #####################################################################################################
+# == processes.sh
+# Ends a script's background jobs when it exits. Also ends their child processes, because jobs do not forward signals.
+
+# Terminates all background jobs and their child processes. Every process is suspended first. A running process could
+# otherwise start a new child, or report an error when its child is terminated.
+# Trusted: it signals only processes that this script has started.
+stop_background_jobs() {
+  local running pid frozen
+  local -a pids
+  running=$(jobs -p)
+  frozen=$(for pid in ${running}; do freeze_process_tree "${pid}"; done)
+  read -ra pids <<<"${frozen}"
+  if ((${#pids[@]} == 0)); then return 0; fi
+  kill -TERM "${pids[@]}"
+  kill -CONT "${pids[@]}"
+  wait_for_killed_processes "${pids[@]}"
+}
+
+# Suspends a process and its descendants, and prints their IDs. The descendants of a child script are skipped, because
+# that script stops them itself.
+# Changes for its caller: suspends the given process.
+freeze_process_tree() {
+  local pid="$1"
+  local child children=''
+  kill -STOP "${pid}" || return 0
+  printf '%s ' "${pid}"
+  if grep -qsx "${pid}" "${SCRATCH}"/child-script.*; then return 0; fi
+  read -r children <"/proc/${pid}/task/${pid}/children"
+  for child in ${children}; do freeze_process_tree "${child}"; done
+}
 
 # ==== 3. Cluster ======================================================================================================
 # Clients for etcd and the Control Plane's API, and a temporary etcd for reading and editing etcd data while the Control Plane is stopped or has no quorum.
@@ -640,6 +440,7 @@ list_address_changes() {
 
 # Restores a snapshot as a new cluster whose only member is this host. A random cluster token makes the cluster ID
 # differ from that of every earlier restore, even on a rebuilt machine.
+# Changes for its caller: creates the given directory.
 restore_snapshot() {
   local file="$1" directory="$2"
   local size cluster_token
@@ -694,61 +495,14 @@ stage_restored_data() {
   run mv -T -- "${staging}" "${RUN_DIR}/new"
 }
 
-# #### Helpers #########################################################################################################
+# #### Read-only #######################################################################################################
 
 # ==== 1. Base =========================================================================================================
-# Messages, options, waits, tools and files. Nothing here knows about a cluster.
-# An error says what failed and what to do next. Every wait has a limit. Data is renamed, never deleted.
-#
-# Sets: BUNDLED_TOOLS_DIR, EXIT_HOOKS, HEARTBEAT_PID, OPTIONS, PATH, PLAN_HEARTBEAT_FD, PLAN_TERMINAL_RELAY,
-#   PLAN_VERIFIED_TOOLS, WAIT_FACTOR
 
 # == child-scripts.sh
-# Some jobs, such as promotion and row repair, are scripts of their own, which other scripts start as one of their steps.
-
-# Runs another recovery script under this script's lock, and returns its exit status. The child runs in the background,
-# because bash delays signal handlers during a foreground command. The argument `name` is used for the child's PID file,
-# so that parallel children do not share a file.
-run_child_script() {
-  local name="$1" script="$2" arguments=("${@:3}")
-  local pid_file="${SHARED_SCRATCH}/child-script.${name}" status=0
-  if ! is_complete_script "${script}"; then die 69 "${script} is missing or incomplete" 'copy the reviewed bundle again'; fi
-  PLAN_LOCK_FD="${LOCK_FD}" bash "${script}" "${arguments[@]}" <&0 &
-  echo "$!" >"${pid_file}"
-  wait "$!" || status=$?
-  rm -f -- "${pid_file}" || abort
-  if ((status == 137)); then die 75 "${script##*/} was killed, and could not finish" 'run this script again'; fi
-  return "${status}"
-}
 
 # Succeeds if a script exists, and has its last line. An empty script cannot notice that itself, and exits with 0.
 is_complete_script() { [[ -f "$1" ]] && has_match -xF 'main "$@"' -- "$1"; }
-
-# Runs another script of this bundle, and exits if it fails. Passes on common options such as --verbose.
-run_bundle_script() {
-  local name="${1##*/}" script="${SELF%/*/*}/$1" arguments=("${@:2}")
-  local given status=0
-  local -a options=()
-  given=$(list_given_options --address --moved --incident --verbose --wait-factor)
-  if [[ -n "${given}" ]]; then mapfile -t options <<<"${given}"; fi
-  EXIT_HOOKS+=(stop_child_scripts)
-  run_child_script "${name%.sh}" "${script}" "${arguments[@]}" "${options[@]}" || status=$?
-  # Status 3 is a success: the dry run has passed. On a failure, exit silently, as the child has printed its own error.
-  if ((status != 0 && status != 3)); then exit "$((status == 1 ? 70 : status))"; fi
-}
-
-# Runs check.sh, or a script in rare/, from one of phases 1 to 4. The child shares the phase's temporary directory, so a
-# backup is extracted only once, and the operator enters the backup key only once.
-run_script_for_phase() { PLAN_SCRATCH="${SCRATCH}" run_bundle_script "$@"; }
-
-# Stops the child scripts and waits for them, so that no child makes a change after this script has exited.
-stop_child_scripts() {
-  local pid_file pid
-  for pid_file in "${SCRATCH}"/child-script.*; do
-    if ! read -r pid <"${pid_file}" || ! kill "${pid}"; then continue; fi
-    wait_for_process "${DEADLINE_FRESH}" "${pid}"
-  done
-}
 
 # == data-directory.sh
 
@@ -766,15 +520,6 @@ has_any_file() {
     if [[ -e "${path}" ]]; then return 0; fi
   done
   return 1
-}
-
-# Writes standard input to a file, which appears complete or not at all, even across a power cut.
-write_file() {
-  local path="$1"
-  cat >"${path}.new"
-  flush_to_disk "${path}.new"
-  mv -T -- "${path}.new" "${path}"
-  flush_to_disk "${path%/*}"
 }
 
 # Appends a line to a file, and flushes it to disk. Unlike write_file, this usually works on a full disk, because it
@@ -993,7 +738,6 @@ flush_tree_to_disk() {
 }
 
 # == heartbeat.sh
-# Prints "Still working" whenever a script has printed nothing for a while, so that it does not appear to hang.
 
 # Starts the background process that prints "Still working", unless a parent script has already done so.
 # A subshell starts it, so that it is not a child of this script. A child, even a disowned one, could make `wait` hang:
@@ -1008,36 +752,6 @@ start_heartbeat() {
   HEARTBEAT_PID=$(<"${SCRATCH}/heartbeat.pid")
   exec {PLAN_HEARTBEAT_FD}>"${SCRATCH}/heartbeat"
   export PLAN_HEARTBEAT_FD
-}
-
-# Kills the process that prints "Still working", and waits for it to exit.
-stop_heartbeat() {
-  if [[ -z "${HEARTBEAT_PID:-}" ]]; then return 0; fi
-  kill -KILL "${HEARTBEAT_PID}"
-  wait_for_killed_processes "${HEARTBEAT_PID}"
-}
-
-# Prints "Still working" after every 15 s of silence. Reads events from standard input: `output` resets the timer,
-# `step TITLE` names a step that is not on the screen, and `question PID` pauses the notices during a prompt. If the SSH
-# session drops during a prompt, this kills the prompting process, so that the script releases its lock.
-print_still_working_notices() {
-  local event last='output' step='' silent=0 status
-  while kill -0 "$$"; do
-    status=0
-    read -rt 15 event || status=$?
-    if ((status == 0)) && [[ "${event}" == 'step '* ]]; then
-      step=": ${event#step }"
-    elif ((status == 0)); then
-      last="${event}" silent=0
-    elif ((status <= 128)); then
-      break # the script has exited
-    elif [[ "${last}" == 'output' ]] && kill -0 "$$"; then
-      silent=$((silent + 15))
-      print_line "Still working (${silent} s)${step}"
-    elif [[ "${last}" == 'question '* ]] && has_session_dropped; then
-      kill "${last#question }" || true
-    fi
-  done
 }
 
 # Tells the process that prints "Still working" that the script has printed something, or is at a prompt.
@@ -1241,21 +955,6 @@ report_error() {
 }
 
 # == processes.sh
-# Ends a script's background jobs when it exits. Also ends their child processes, because jobs do not forward signals.
-
-# Terminates all background jobs and their child processes. Every process is suspended first. A running process could
-# otherwise start a new child, or report an error when its child is terminated.
-stop_background_jobs() {
-  local running pid frozen
-  local -a pids
-  running=$(jobs -p)
-  frozen=$(for pid in ${running}; do freeze_process_tree "${pid}"; done)
-  read -ra pids <<<"${frozen}"
-  if ((${#pids[@]} == 0)); then return 0; fi
-  kill -TERM "${pids[@]}"
-  kill -CONT "${pids[@]}"
-  wait_for_killed_processes "${pids[@]}"
-}
 
 # Waits up to 3 s until the given processes have exited. Watches /proc/PID/cwd, which disappears as soon as a process
 # exits. /proc/PID itself can remain for seconds, until init reaps the process.
@@ -1264,18 +963,6 @@ wait_for_killed_processes() {
   for pid in "$@"; do
     while [[ -e "/proc/${pid}/cwd" ]] && ((SECONDS < deadline)); do :; done
   done
-}
-
-# Suspends a process and its descendants, and prints their IDs. The descendants of a child script are skipped, because
-# that script stops them itself.
-freeze_process_tree() {
-  local pid="$1"
-  local child children=''
-  kill -STOP "${pid}" || return 0
-  printf '%s ' "${pid}"
-  if grep -qsx "${pid}" "${SCRATCH}"/child-script.*; then return 0; fi
-  read -r children <"/proc/${pid}/task/${pid}/children"
-  for child in ${children}; do freeze_process_tree "${child}"; done
 }
 
 # == prompts.sh
@@ -1357,8 +1044,6 @@ read_process_status() {
 } 2>/dev/null
 
 # == time.sh
-# Every wait has a time limit, which --wait-factor multiplies for a slow disk or network. Callers pass the normal number
-# of seconds, and the functions in this file multiply it by WAIT_FACTOR.
 
 # Runs a program with a time limit in seconds, such as 1.3, and returns 124 if the limit is reached. No other function
 # calls `timeout`. The program gets its own process group, so it survives the SIGHUP of a dropped SSH session. It runs
@@ -1370,9 +1055,8 @@ with_timeout() {
   tenths=$((10#${seconds/./} * ${WAIT_FACTOR:-1}))
   read -r started _ </proc/uptime
   timeout -k 3 "$((tenths / 10)).$((tenths % 10))" "${@:2}" <&0 &
-  # The exit trap does not stop a subshell's background jobs, so forward signals to the program here. Signal its whole
-  # process group, because older releases of uutils' timeout would leave the program running.
-  if ((BASHPID != $$)); then trap 'kill -- "$!" "-$!" 2>/dev/null || true; exit 130' INT TERM; fi
+  # The exit trap does not stop a subshell's background jobs, so forward signals to the program here.
+  if ((BASHPID != $$)); then trap stop_latest_job_and_exit INT TERM; fi
   wait "$!" || status=$?
   # Some versions of `timeout` report a timeout as 125 or 137. Those have other causes too, so check the elapsed time.
   if ((status == 125 || status == 137)); then
@@ -1396,47 +1080,6 @@ die_timed_out() {
 }
 
 # == tools.sh
-
-# Puts the tools that ship in the bundle first in PATH, after verifying their checksums, and sets BUNDLED_TOOLS_DIR.
-use_bundled_tools() {
-  local architecture expected folder
-  if ((${#BUNDLED_TOOLS[@]} == 0)); then return; fi
-  architecture=$(uname -m)
-  architecture="${architecture/#x86_64/amd64}"
-  architecture="${architecture/#aarch64/arm64}"
-  expected=$(printf '%s\n' "${BUNDLED_TOOLS[@]}" | grep "  ${architecture}/") || expected=''
-
-  for folder in "${SELF%/*}"{,/..}; do
-    if [[ -z "${expected}" || ! -f "${folder}/SHA256SUMS" || ! -d "${folder}/tools/${architecture}" ]]; then
-      continue
-    fi
-    BUNDLED_TOOLS_DIR=$(realpath -- "${folder}/tools/${architecture}")
-    require_bundled_tool_checksums "${folder}/tools" "${architecture}" "${expected}"
-    PATH="${BUNDLED_TOOLS_DIR}:${PATH}"
-    debug "Using the bundled tools in ${BUNDLED_TOOLS_DIR}"
-    return
-  done
-  info "This copy of the bundle has no tools/${architecture}: using this host's tools"
-}
-
-# Verifies the checksums of the bundled tools. Skips the check if a parent script, such as recover.sh, has made it and
-# no tool has changed since. Hashing takes about a second, which would prolong the outage in each of phases 2 to 4.
-require_bundled_tool_checksums() {
-  local folder="$1" architecture="$2" expected="$3"
-  local files found
-  if files=$(get_file_attributes '%p %D %i %s %C@' "${BUNDLED_TOOLS_DIR}"/* 2>&1) \
-    && [[ "${PLAN_VERIFIED_TOOLS:-}" == "${expected} ${files}" ]]; then
-    return
-  fi
-  debug 'Verifying the bundled tools'
-  found=$(cd -- "${folder}" && get_output_allowing_failure '^1 .*(no such file|is a directory)' sha256sum -- "${architecture}"/*)
-  if [[ "${found}" != "${expected}" ]]; then
-    die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \
-      "copy the reviewed bundle again, or remove its tools/ to use this host's tools"
-  fi
-  require_executable_tools "${BUNDLED_TOOLS_DIR}"
-  export PLAN_VERIFIED_TOOLS="${expected} ${files}"
-}
 
 # Exits if this machine does not allow the bundled tools to be executed.
 require_executable_tools() {
@@ -1489,6 +1132,404 @@ require_no_busybox() {
   fi
 }
 
+# ==== 2. Addresses ====================================================================================================
+# A host may come back at a different address from the one in the inventory. The variables that contain addresses are
+# rewritten when a script starts, so all other functions, and the dry run's list of changes, use the current address.
+#
+# Sets: FORMER_ADDRESS_OF, SAVED_ADDRESS_CHANGES
+# State in plan-recovery/, on disk or in etcd: addresses
+
+# == changes.sh
+
+# Prints the changes that this script may make, with current addresses and values filled in. Given '', prints every
+# change with the conditions under which it happens. Given a step's command, prints only that step's changes, for a dry
+# run. The conditions are then left out, because a dry run shows only the steps that would run.
+# Each row of CHANGES is FUNCTION|OPTION|CONDITIONS|CHANGE. A row with an OPTION is skipped unless that flag was given.
+show_planned_changes() {
+  local step_command="$1"
+  local row name flag conditions change
+  local -a printed=()
+  for row in "${CHANGES[@]}"; do
+    IFS='|' read -r name flag conditions change <<<"${row}"
+    if [[ -n "${flag}" && -z "${OPTIONS["${flag}"]:-}" ]]; then continue; fi
+    if ! is_listed "${name}" "${step_command:-${name}}"; then continue; fi
+    if [[ -z "${step_command}" ]]; then change+="${conditions}"; fi
+    if is_one_of "${change}" "${printed[@]}"; then continue; fi
+    printed+=("${change}")
+    if has_any_address_changed; then change=$(replace_former_addresses . <<<"${change}"); fi
+    change=$(fill_in_variables "${change}")
+    print_dry_run_detail "    ${change}"
+  done
+}
+
+# Replaces each %{NAME} and %{TABLE[key]} in a text with that variable's value, without running the text as shell code.
+# If a variable has no value yet, its name is printed instead.
+fill_in_variables() {
+  local filled="$1"
+  local pattern unread reference
+  for pattern in '%\{([A-Za-z_]+)\}(.*)' '%\{([A-Z_]+_OF\[[a-z0-9-]+\])\}(.*)'; do
+    unread="${filled}" filled=''
+    while [[ "${unread}" =~ ${pattern} ]]; do
+      reference="${BASH_REMATCH[1]}"
+      filled+="${unread%"${BASH_REMATCH[0]}"}${!reference:-\$${reference}}"
+      unread="${BASH_REMATCH[2]}"
+    done
+    filled+="${unread}"
+  done
+  printf '%s\n' "${filled}"
+}
+
+# == new-addresses.sh
+# A host has "moved" if its IP address differs from the inventory's. Each script begins by putting the new addresses
+# into its address variables. The rest of the script can then ignore moves.
+#
+# A script learns of moves from --address, --moved, the API's list of hosts, and the file plan-recovery/addresses.
+# Each script saves the known moves in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
+
+# Updates the address variables of hosts whose IP address has changed. Reads the file plan-recovery/addresses, and then
+# the options --moved and --address, which override it. The file comes from the first given data directory that has it.
+load_new_addresses() {
+  local directory host former address move
+  local moves="${OPTIONS[--moved]:-}"
+  declare -gA FORMER_ADDRESS_OF=()
+  for directory in "$@"; do
+    if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
+    while read -r host former address; do
+      # Apply a saved move only if the inventory still has the old address. Otherwise the bundle is newer than the move.
+      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then set_host_address "${host}" "${address}"; fi
+    done <"${directory}/plan-recovery/addresses"
+    break
+  done
+  # shellcheck disable=SC2034  # only the scripts that save address changes read it
+  SAVED_ADDRESS_CHANGES=$(if has_any_address_changed; then list_address_changes; fi)
+  if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
+  for move in ${moves//,/ }; do
+    require_valid_new_address "${move%%=*}" "${move#*=}"
+    set_host_address "${move%%=*}" "${move#*=}"
+  done
+}
+
+require_valid_new_address() {
+  local host="$1" address="$2"
+  local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
+  if [[ -z "${known}" ]]; then
+    die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
+  elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
+    die 64 "${address} is not an IP address that other hosts can reach" "to list the addresses of ${host}, run there: ip -o address"
+  elif ! is_ip_address "${known%% *}"; then
+    die 64 "the inventory has a host name for ${host} (${known%% *}), not an IP address" \
+      "make that name resolve to ${address}, and leave ${host} out of --address and --moved"
+  elif ! is_same_ip_version "${address}" "${known%% *}"; then
+    die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
+  fi
+  # Reject an address of another machine. Two hosts with the same old address run on one machine, so they may share the
+  # new address too.
+  machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
+  for other in "${!ADDRESSES_OF[@]}"; do
+    other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
+    if [[ "${other_machine}" != "${machine}" ]] && is_listed "${address}" "${other_machine} ${ADDRESSES_OF["${other}"]}"; then
+      die 78 "${address} is, or was, the address of ${other}" "give ${host} an address of its own"
+    fi
+  done
+}
+
+# Replaces a host's address in every variable that contains it, and remembers the former address. Variables that this
+# script does not define are skipped.
+set_host_address() {
+  local host="$1" address="$2"
+  local current="${ADDRESSES_OF["${host}"]%% *}" name
+  local -a names=()
+  for name in ADDRESSES_OF API_URL_OF CLIENT_URL_OF PEER_URL_OF; do
+    if declare -p "${name}" &>/dev/null; then names+=("${name}[${host}]"); fi
+  done
+  if [[ "${host}" == "${HOST:-}" ]]; then names+=(ADDRESS API_URL CLIENT_URL PEER_URL); fi
+  if [[ "${host}" == "${RECOVERY_HOST:-}" ]]; then names+=(RECOVERY_{API,ETCD,MANAGER}); fi
+  for name in "${names[@]}"; do
+    if [[ -n "${!name:-}" ]]; then printf -v "${name}" '%s' "${!name/"${current}"/${address}}"; fi
+  done
+  FORMER_ADDRESS_OF["${host}"]="${FORMER_ADDRESS_OF["${host}"]:-${current}}"
+  if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
+}
+
+# Saves the known address changes in plan-recovery/addresses, for later scripts.
+record_new_addresses() {
+  local moves
+  if ! has_any_address_changed && [[ -z "${SAVED_ADDRESS_CHANGES}" ]]; then return 0; fi
+  moves=$(list_address_changes)
+  if [[ "${moves}" != "${SAVED_ADDRESS_CHANGES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
+}
+
+has_any_address_changed() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
+
+# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host whose IP address differs from the one in the inventory.
+list_address_changes() {
+  local moved_host
+  for moved_host in "${!FORMER_ADDRESS_OF[@]}"; do
+    echo "${moved_host} ${FORMER_ADDRESS_OF["${moved_host}"]} ${ADDRESSES_OF["${moved_host}"]%% *}"
+  done | sort
+}
+
+# Replaces the former address of each moved host with its new address, in the lines that match a pattern. Reads standard
+# input, and prints all lines.
+replace_former_addresses() {
+  local line_pattern="$1"
+  local host former boundary program=''
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    former="${FORMER_ADDRESS_OF["${host}"]}" boundary='[^0-9A-Za-z.-]'
+    if [[ "${former}" == *:* ]]; then boundary='[^0-9A-Za-z.:]'; fi
+    program+="/${line_pattern}/s/(^|${boundary})${former//./\\.}(${boundary}|\$)/\\1${ADDRESSES_OF["${host}"]%% *}\\2/g;"
+  done
+  sed --sandbox -E "${program}"
+}
+
+# ==== 5. State ========================================================================================================
+
+# == phases.sh
+
+# Exits with status 0 if this phase is already done, or if the Control Plane has been started on the restored data.
+# Phases 2 and 3 modify etcd's files directly, so they must never run once the Control Plane has used those files.
+exit_if_phase_done() {
+  if has_started_restored_cluster; then exit_already_done; fi
+  exit_if_done
+}
+
+# == progress.sh
+# Works out how far a recovery has come on this host, from its record of finished steps.
+# Two facts count even if the record lacks them: the original data has been set aside, and the start guard is open. A
+# power cut can come between a change and its line in the record, and the record may have been deleted by accident.
+
+# Prints the state of the recovery in a directory. That is its stage (see get_recovery_stage), or one of these:
+#   quorum-intact   the recovery only replaces hosts of a cluster that has kept its quorum, so nothing was restored
+#   superseded      a later recovery has begun
+#   rolling-back    a rollback has begun
+#   rolled-back     the rollback has finished
+get_recovery_state() {
+  local RUN_DIR="$1"
+  local -A RECORDED
+  load_step_record || return
+  if [[ -n "${RECORDED['quorum-intact']:-}" ]]; then
+    echo quorum-intact
+  elif [[ -n "${RECORDED[superseded]:-}" ]]; then
+    echo superseded
+  elif [[ -n "${RECORDED[undo]:-}" || "${RUN_DIR##*/}" == *.undone* ]]; then
+    echo rolled-back
+  elif [[ -e "${RUN_DIR}/undone" ]]; then
+    echo rolling-back
+  else
+    get_recovery_stage "${RUN_DIR}"
+  fi
+}
+
+# Prints the furthest stage that the recovery in a directory has reached, even if it was rolled back or superseded.
+#   on the recovery host   none, begun, restored, started (the restored cluster may have accepted writes), finished
+#   on any other host      none, begun, cleared (the host has set its old etcd data aside), rejoined
+get_recovery_stage() {
+  local RUN_DIR="$1"
+  local -A RECORDED
+  load_step_record || return
+  if [[ -n "${RECORDED[verify]:-}" ]]; then
+    echo finished
+  elif [[ -n "${RECORDED[started]:-}${RECORDED[start]:-}" ]] || has_allowed_restored_etcd_start "${RUN_DIR}"; then
+    echo started
+  elif [[ -n "${RECORDED[reattach]:-}${RECORDED[join]:-}" ]] \
+    || [[ -n "${RECORDED['client-clear']:-}${RECORDED['client-restart']:-}" ]]; then
+    echo rejoined
+  elif [[ -n "${RECORDED[cleared]:-}" ]]; then
+    echo cleared
+  elif [[ -n "${RECORDED[restore]:-}${RECORDED[rewrite]:-}" || -e "${RUN_DIR}/before/etcd" ]]; then
+    echo restored
+  elif [[ -n "${RECORDED[prepare]:-}" ]] || has_any_file "${RUN_DIR}"/{id,before}; then
+    echo begun
+  else
+    echo none
+  fi
+}
+
+# Succeeds if this is the recovery host, and phase 4 has allowed its Control Plane to start. Two things must exist:
+#   joined/RECOVERY_ID   the directory that the start guard requires. Phase 4 creates it, but so does a rejoining host
+#   source               a file that only the recovery host has
+has_allowed_restored_etcd_start() {
+  local directory="$1"
+  [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
+}
+
+# Prints the directory of the latest recovery under plan-recovery/, whichever bundle began it, or nothing. Recoveries
+# are compared by modification time, because their numbers restart at 1 on a rebuilt recovery host.
+get_current_recovery_dir() {
+  local parent="$1"
+  local RUN_DIR current=''
+  local -A RECORDED
+  for RUN_DIR in "${parent}"/*-[0-9]*; do # avoids snapshots/, which may be a network mount that hangs
+    if [[ ! -e "${RUN_DIR}/id" ]]; then continue; fi
+    load_step_record || return
+    if [[ -n "${RECORDED[superseded]:-}" ]]; then continue; fi
+    if [[ -z "${current}" || "${RUN_DIR}/id" -nt "${current}/id" ]]; then current="${RUN_DIR}"; fi
+  done
+  printf '%s\n' "${current}"
+}
+
+# Succeeds if the recovery in RUN_DIR is in one of these states.
+is_recovery_in_state() {
+  local state
+  state=$(get_recovery_state "${RUN_DIR}") || abort
+  is_one_of "${state}" "$@"
+}
+
+# Succeeds if the recovery in RUN_DIR cannot be continued: it was rolled back or superseded, or restored nothing.
+is_recovery_abandoned() { is_recovery_in_state rolling-back rolled-back superseded quorum-intact; }
+
+# Succeeds if the furthest stage that the current recovery has reached, such as `restored`, is one of the arguments.
+has_recovery_stage() {
+  local stage
+  stage=$(get_recovery_stage "${RUN_DIR}") || abort
+  is_one_of "${stage}" "$@"
+}
+
+has_started_restored_cluster() { has_recovery_stage started finished; }
+
+# == run-directory.sh
+
+# Succeeds if the named file exists in RUN_DIR. To learn how far a recovery has come, use get_recovery_state instead.
+has_recovery_file() {
+  local name="$1"
+  [[ -e "${RUN_DIR}/${name}" ]]
+}
+
+# Tells the operator that this script has nothing left to do, and exits with status 0.
+exit_already_done() {
+  if [[ -n "${PLAN_SCRATCH:-}" ]]; then exit 0; fi # the calling phase prints the message
+  if is_run_by_recover_sh; then info 'Already done'; else info "Already done. Next: ${NEXT}"; fi
+  exit 0
+}
+
+# Exits successfully if this script has already finished for its target host, in the current recovery.
+exit_if_done() {
+  if has_recorded_step "${JOB}${TARGET:+-${TARGET}}"; then exit_already_done; fi
+}
+
+# Succeeds if this bundle may continue the recovery with the given ID. The recovery must have begun on RECOVERY_HOST,
+# with this bundle or with one that differs only in its timeouts. Such bundles have different IDs (PLAN), so they are
+# recognized by PLAN_FAMILY: a digest that ignores timeouts, and is part of every new recovery ID.
+is_recovery_of_this_bundle() {
+  local recovery_id="$1"
+  [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ ]] \
+    || [[ "${recovery_id}" =~ ^"${CLUSTER}-${RECOVERY_HOST}"-[0-9a-f]+-[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
+}
+
+# Lets a bundle that was recompiled with other timeouts continue the current recovery. Sets PLAN, this bundle's ID, to
+# the ID of the bundle that began the recovery, because the recovery's directory is named after that ID.
+use_bundle_id_of_current_recovery() {
+  local directory
+  directory=$(get_current_recovery_dir plan-recovery)
+  if [[ "${directory}" =~ -[0-9]+$ ]] && is_recovery_of_this_bundle "$(<"${directory}/id")"; then
+    directory="${directory##*/}"
+    PLAN="${directory%-*}"
+  fi
+}
+
+# Sets RUN_DIR to this bundle's highest-numbered recovery directory, plan-recovery/PLAN-N. If none exists, N is 1.
+select_latest_recovery_dir() {
+  local directory latest=1
+  use_bundle_id_of_current_recovery
+  for directory in "plan-recovery/${PLAN}"-*; do
+    if [[ "${directory#"plan-recovery/${PLAN}-"}" =~ ^[1-9][0-9]*$ ]] && ((BASH_REMATCH[0] > latest)); then
+      latest="${BASH_REMATCH[0]}"
+    fi
+  done
+  RUN_DIR="plan-recovery/${PLAN}-${latest}"
+}
+
+# Sets RUN_DIR to the directory of this host's most recent recovery. If another bundle began that recovery, or if there
+# is none, uses the highest-numbered recovery directory of this bundle instead.
+select_current_recovery_dir() {
+  use_bundle_id_of_current_recovery
+  RUN_DIR=$(get_current_recovery_dir plan-recovery)
+  if [[ "${RUN_DIR}" != "plan-recovery/${PLAN}"-* ]]; then select_latest_recovery_dir; fi
+}
+
+# == set-aside.sh
+
+is_original_etcd_moved_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
+
+# Prints the current path of the original etcd directory, which this recovery may already have moved aside.
+get_original_data_dir() {
+  if is_original_etcd_moved_aside; then echo "${RUN_DIR}/before/etcd"; else echo etcd; fi
+}
+
+# == steps.sh
+# The record of finished steps: the file `steps` in a recovery's directory. It lets an interrupted script continue.
+# Each line is `STEP TIME [RESULT]`, or `STEP forgotten` if the step has to run again. A later line replaces an earlier
+# one. A script that finishes is recorded under the name of its job, such as `restore`.
+
+# Adds a step to the record, with an optional result.
+record_step() {
+  local name="$1" result="${2:-}"
+  local now
+  now=$(date +%s)
+  run append_line "${RUN_DIR}/steps" "${name} ${now}${result:+ ${result}}"
+}
+
+# Adds a step to the record, unless it is there already.
+record_step_once() {
+  local name="$1"
+  if ! has_recorded_step "${name}"; then record_step "${name}"; fi
+}
+
+# Succeeds if the record has the given step.
+has_recorded_step() {
+  local name="$1"
+  local -A RECORDED
+  load_step_record || abort
+  [[ -n "${RECORDED["${name}"]:-}" ]]
+}
+
+# Reads the record in RUN_DIR into RECORDED, which maps each step to `TIME [RESULT]`. The caller declares that array.
+load_step_record() {
+  local name='' entry
+  RECORDED=()
+  load_steps_of_earlier_release || return
+  if [[ ! -e "${RUN_DIR}/steps" ]]; then return 0; fi
+  # bash takes a read error for the end of the file, so cat has to tell the two apart.
+  if ! read -r _ 2>/dev/null <"${RUN_DIR}/steps"; then cat -- "${RUN_DIR}/steps" >/dev/null || return; fi
+  while read -r name entry || [[ -n "${name}" ]]; do
+    case "${entry}" in
+      '') ;; # a power cut has torn this line
+      [0-9]*) RECORDED["${name}"]="${entry}" ;;
+      *) RECORDED["${name}"]='' ;;
+    esac
+  done <"${RUN_DIR}/steps"
+}
+
+# Earlier releases left one file for each step, such as 05-remove-host-2-on-host-1.sh.done. Adds those steps to RECORDED.
+load_steps_of_earlier_release() {
+  local file name
+  local -A new_name_of=([clear]='client-clear' [restart]='client-restart' ['start-clients']='clients'
+    [returned]='reattach' [closed]='verify')
+  for file in "${RUN_DIR}"/{*.sh.done,started,cleared,joining,returned,closed,superseded,quorum-intact} \
+    "${RUN_DIR}"/{new-machine,new-node,deploying,from-backup}; do
+    if [[ ! -e "${file}" ]]; then continue; fi
+    name="${file##*/}"
+    if [[ "${name}" =~ ^([0-9]+-)?(.+)-on-"${HOST:-}"\.sh\.done$ ]]; then name="${BASH_REMATCH[2]}"; fi
+    RECORDED["${new_name_of["${name}"]:-${name}}"]=$(get_modification_time "${file}") || return
+  done
+}
+
+# ==== 6. Quorum =======================================================================================================
+
+# == stale-plan.sh
+
+# Runs when a phase exits. If check.sh has seen the old cluster with a leader, saves that evidence of a network partition
+# with the revision of this host's etcd data. The operator may power that leader off, and no later probe would see it.
+# A dry run saves it only if its restore plan may be applied later: with --save-plan, or under an interactive recover.sh.
+record_old_cluster_leader() {
+  local revision=''
+  if [[ -e "${SCRATCH}/leader-seen" ]]; then revision=$(<"${SCRATCH}/leader-seen"); fi
+  if [[ -z "${revision}" ]]; then return 0; fi
+  if is_dry_run && [[ -z "${OPTIONS['--save-plan']:-}" ]] && ! can_prompt_operator; then return 0; fi
+  run mkdir -p -- plan-recovery
+  run write_file plan-recovery/leader-seen <<<"${revision}"
+}
+
 # ---- runtime: the same in every script that can make a change
 
 main() {
@@ -1516,10 +1557,9 @@ main() {
 # Prints a step's title and calls the step's function. A dry run does not call the function, but lists the changes that
 # it may make. If the title has further lines with details, a dry run prints those lines instead of the changes.
 step() {
-  local title line
+  local title line action=("${@:2}")
   local -a plan
   { IFS= read -r title && mapfile -t plan; } <<<"$1"
-  shift
   print_review_section_title # the previous step may have run a script that printed another title
   record_event step title="${title}"
   # Hide a leading step number such as 2.3, because the operator could mistake it for the number in a script's name. The
@@ -1528,12 +1568,12 @@ step() {
   if is_dry_run; then
     print_dry_run_detail "  ${title}"
     for line in "${plan[@]}"; do print_dry_run_detail "    ${line}"; done
-    if ((${#plan[@]} == 0)); then show_planned_changes "$*"; fi
+    if ((${#plan[@]} == 0)); then show_planned_changes "${action[*]}"; fi
   else
     if is_screen_quiet; then notify_heartbeat "step ${title}"; else print_line "${title}"; fi
     for line in "${plan[@]}"; do narrate "  ${line}"; done
     CURRENT_STEP="${title}"
-    "$@"
+    "${action[@]}"
   fi
 }
 
@@ -1584,12 +1624,16 @@ list_effects_to_confirm() {
   fi
 }
 
+# Creates the data directory of a new machine.
+# Trusted: the directory is empty.
+create_data_dir() { mkdir -p -- "${DATA_DIR}"; }
+
 # Moves the log from memory to the data directory. Nothing is written to disk until the preflight checks have passed.
 move_log_to_disk() {
   local given_options="$1"
   local queue="${EVENT_QUEUE}" login=''
   if [[ ! -d "${DATA_DIR}" ]]; then
-    mkdir -p -- "${DATA_DIR}"
+    create_data_dir
     lock_and_enter_data_dir
   fi
   mkdir -p -- plan-recovery
@@ -1677,6 +1721,7 @@ report_interrupt() {
 }
 
 # Runs on every exit. Stops this script's background jobs, and deletes its temporary files, which may contain secrets.
+# Trusted: the hooks that it runs by name are functions of this script, and are checked like all others.
 clean_up() {
   local status="$1"
   local hook

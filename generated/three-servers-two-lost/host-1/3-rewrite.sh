@@ -25,10 +25,9 @@ awk '/\r$/ { exit } /^main "\$@"$/ { whole = 1 } END { exit !whole }' "$0" || # 
 # Contents. Search for a heading to go there.
 #   ---- values       the values from the inventory. Everything below them is the same on every host
 #   ---- main         the list of preflight checks, and the list of steps. Start here
-#   #### Steps        every change on the usual path, in the order of the steps
-#   #### Checks       what the usual path reads and requires. A review of that path can stop here
-#   #### Rarer paths  what only an unusual incident or a failure reaches
-#   #### Helpers      messages, options, waits and files, which all scripts share
+#   #### Core         the changes, guards and rules of the usual path, in the order in which they run
+#   #### Rarer core   the same for an unusual incident or a failure. A review can stop here
+#   #### Read-only    observing, waiting and printing. plan compile has checked that it changes nothing
 #   ---- runtime      the dry run, the lock, the log and error handling, which the scripts share
 #
 # Changes, by step. Paths are relative to /data/pgedge/control-plane. Addresses are those of the inventory.
@@ -162,6 +161,7 @@ invalidate_auth_tokens() {
 }
 
 # Starts a temporary etcd on the restored data, with the given client URLs and flags. Exits if etcd fails to start.
+# Changes for its caller: lets etcd write to the restored data.
 start_temporary_etcd_on() {
   local failure
   if ! start_temporary_etcd "${RUN_DIR}/etcd.log" etcd "$@"; then
@@ -198,75 +198,159 @@ stop_restored_etcd() {
 
 # ---- functions
 
-# #### Steps ###########################################################################################################
+# #### Core ############################################################################################################
 
-# ==== 2. Addresses ====================================================================================================
-# A host may come back at a different address from the one in the inventory. The variables that contain addresses are
-# rewritten when a script starts, so all other functions, and the dry run's list of changes, use the current address.
+# ==== 5. State ========================================================================================================
+# What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
+# own directory, $RUN_DIR. The restore plan there says what to do, and the record of steps says what has been done.
 #
-# Sets: FORMER_ADDRESS_OF, SAVED_ADDRESS_CHANGES
-# State in plan-recovery/, on disk or in etcd: addresses
+# Sets: PLAN, RECORDED, RECOVERY_ID, RESTORE, RUN_DIR
+# State in $RUN_DIR: before, id, source, steps, undone
 
-# == changes.sh
+# == phases.sh
+# Lets phases 2 to 4 verify that nothing has changed since phase 1. For that, phase 1 ends by saving a checkpoint: the
+# restore plan's checksum, the uptime, and a digest of the original etcd data.
 
-# Prints the changes that this script may make, with current addresses and values filled in. Given '', prints every
-# change with the conditions under which it happens. Given a step's command, prints only that step's changes, for a dry
-# run. The conditions are then left out, because a dry run shows only the steps that would run.
-# Each row of CHANGES is FUNCTION|OPTION|CONDITIONS|CHANGE. A row with an OPTION is skipped unless that flag was given.
-show_planned_changes() {
-  local step_command="$1"
-  local row name flag conditions change
-  local -a printed=()
-  for row in "${CHANGES[@]}"; do
-    IFS='|' read -r name flag conditions change <<<"${row}"
-    if [[ -n "${flag}" && -z "${OPTIONS["${flag}"]:-}" ]]; then continue; fi
-    if ! is_listed "${name}" "${step_command:-${name}}"; then continue; fi
-    if [[ -z "${step_command}" ]]; then change+="${conditions}"; fi
-    if is_one_of "${change}" "${printed[@]}"; then continue; fi
-    printed+=("${change}")
-    if has_any_address_changed; then change=$(replace_former_addresses . <<<"${change}"); fi
-    change=$(fill_in_variables "${change}")
-    print_dry_run_detail "    ${change}"
-  done
+# Exits unless phase 1 has finished here with this bundle, and has not been rolled back or superseded.
+# Sets RUN_DIR and RECOVERY_ID.
+require_finished_phase_1() {
+  local current
+  select_current_recovery_dir
+  current=$(get_current_recovery_dir plan-recovery)
+  if [[ -n "${current}" && "${current}" != "${RUN_DIR}" ]]; then
+    die 78 'phase 1 was run from another bundle' "continue with the bundle that ran phase 1, or run ${PREPARE_SCRIPT} first"
+  elif is_recovery_abandoned; then
+    die 78 'the recovery that phase 1 began was rolled back or superseded' "run ${PREPARE_SCRIPT} first"
+  elif ! has_recovery_file id || { ! has_recorded_step prepare && ! has_started_restored_cluster; }; then
+    die 78 'phase 1 has not finished on this machine' "run ${PREPARE_SCRIPT} first"
+  fi
+  RECOVERY_ID=$(<"${RUN_DIR}/id")
+  debug "Continuing recovery ${RECOVERY_ID}"
+  require_matching_recovery_number
 }
 
-# Replaces each %{NAME} and %{TABLE[key]} in a text with that variable's value, without running the text as shell code.
-# If a variable has no value yet, its name is printed instead.
-fill_in_variables() {
-  local filled="$1"
-  local pattern unread reference
-  for pattern in '%\{([A-Za-z_]+)\}(.*)' '%\{([A-Z_]+_OF\[[a-z0-9-]+\])\}(.*)'; do
-    unread="${filled}" filled=''
-    while [[ "${unread}" =~ ${pattern} ]]; do
-      reference="${BASH_REMATCH[1]}"
-      filled+="${unread%"${BASH_REMATCH[0]}"}${!reference:-\$${reference}}"
-      unread="${BASH_REMATCH[2]}"
-    done
-    filled+="${unread}"
-  done
-  printf '%s\n' "${filled}"
+# == run-directory.sh
+# Each recovery has a directory on each host, RUN_DIR. These functions choose it and create it.
+
+# Exits if --incident names a different recovery than the one in RUN_DIR.
+require_matching_recovery_number() {
+  local number="${RUN_DIR##*-}"
+  if [[ "${OPTIONS[--incident]:-${number}}" != "${number}" ]]; then
+    die 78 "the latest recovery is number ${number}, not ${OPTIONS[--incident]}" 'leave out --incident'
+  fi
 }
 
-# == new-addresses.sh
-# A host has "moved" if its IP address differs from the inventory's. Each script begins by putting the new addresses
-# into its address variables. The rest of the script can then ignore moves.
+# ==== 6. Quorum =======================================================================================================
+# Decides whether quorum is lost. A recovery never begins beside a cluster that can elect a leader. A server that does
+# not answer may only be cut off, so it does not count as lost unless the operator confirms that it is fenced.
 #
-# A script learns of moves from --address, --moved, the API's list of hosts, and the file plan-recovery/addresses.
-# Each script saves the known moves in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
+# Sets: EXIT_HOOKS
+# State in plan-recovery/, on disk or in etcd: leader-seen
 
-has_any_address_changed() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
+# == stale-plan.sh
+# Stops phases 1 to 4 if the restore plan no longer fits. Each phase begins by running check.sh, which is read-only.
 
-# Replaces the former address of each moved host with its new address, in the lines that match a pattern. Reads standard
-# input, and prints all lines.
-replace_former_addresses() {
-  local line_pattern="$1"
-  local host former boundary program=''
-  for host in "${!FORMER_ADDRESS_OF[@]}"; do
-    former="${FORMER_ADDRESS_OF["${host}"]}" boundary='[^0-9A-Za-z.-]'
-    if [[ "${former}" == *:* ]]; then boundary='[^0-9A-Za-z.:]'; fi
-    program+="/${line_pattern}/s/(^|${boundary})${former//./\\.}(${boundary}|\$)/\\1${ADDRESSES_OF["${host}"]%% *}\\2/g;"
+# Exits unless the check finds no returned majority and, until the restored cluster has started, no newer revision, no
+# second recovery, no changed data and no expired restore plan. `job` says which guards of check.sh are to run.
+require_guards_to_pass() {
+  local job="$1"
+  local original
+  original=$(get_original_data_dir)
+  # check.sh locks the original data through descriptor 6. The lock lasts for as long as this script keeps that open.
+  if [[ -e "${original}/member/snap/db" ]]; then exec 6<"${original}/member/snap/db"; fi
+  run_check --before "${job}"
+}
+
+# Runs check.sh with the given options, and exits if it fails.
+# Trusted: check.sh is read-only.
+run_check() {
+  EXIT_HOOKS+=(record_old_cluster_leader)
+  run_script_for_phase check.sh --host "${HOST}" "$@" >&3
+}
+
+# ==== 1. Base =========================================================================================================
+# Messages, options, waits, tools and files. Nothing here knows about a cluster.
+# An error says what failed and what to do next. Every wait has a limit. Data is renamed, never deleted.
+#
+# Sets: BUNDLED_TOOLS_DIR, EXIT_HOOKS, HEARTBEAT_PID, LAST_STATE, OPTIONS, PATH, PLAN_HEARTBEAT_FD,
+#   PLAN_TERMINAL_RELAY, PLAN_VERIFIED_TOOLS, WAIT_FACTOR
+
+# == data-directory.sh
+
+# Writes standard input to a file, which appears complete or not at all, even across a power cut.
+# Changes for its caller: writes the given file.
+write_file() {
+  local path="$1"
+  cat >"${path}.new"
+  flush_to_disk "${path}.new"
+  mv -T -- "${path}.new" "${path}"
+  flush_to_disk "${path%/*}"
+}
+
+# == time.sh
+# Every wait has a time limit, which --wait-factor multiplies for a slow disk or network. Callers pass the normal number
+# of seconds, and the functions in this file multiply it by WAIT_FACTOR.
+
+# Terminates the latest job's whole process group, because older releases of uutils' timeout leave their program running.
+# Trusted: it signals only processes that this script has started.
+stop_latest_job_and_exit() {
+  kill -- "$!" "-$!" 2>/dev/null || true
+  exit 130
+}
+
+# == child-scripts.sh
+# Some jobs, such as promotion and row repair, are scripts of their own, which other scripts start as one of their steps.
+
+# Runs another recovery script under this script's lock, and returns its exit status. The child runs in the background,
+# because bash delays signal handlers during a foreground command. The argument `name` is used for the child's PID file,
+# so that parallel children do not share a file.
+# Changes for its caller: starts the given script.
+run_child_script() {
+  local name="$1" script="$2" arguments=("${@:3}")
+  local pid_file="${SHARED_SCRATCH}/child-script.${name}" status=0
+  if ! is_complete_script "${script}"; then die 69 "${script} is missing or incomplete" 'copy the reviewed bundle again'; fi
+  PLAN_LOCK_FD="${LOCK_FD}" bash "${script}" "${arguments[@]}" <&0 &
+  echo "$!" >"${pid_file}"
+  wait "$!" || status=$?
+  rm -f -- "${pid_file}" || abort
+  if ((status == 137)); then die 75 "${script##*/} was killed, and could not finish" 'run this script again'; fi
+  return "${status}"
+}
+
+# Runs another script of this bundle, and exits if it fails. Passes on common options such as --verbose.
+# Changes for its caller: starts the given script.
+run_bundle_script() {
+  local name="${1##*/}" script="${SELF%/*/*}/$1" arguments=("${@:2}")
+  local given status=0
+  local -a options=()
+  given=$(list_given_options --address --moved --incident --verbose --wait-factor)
+  if [[ -n "${given}" ]]; then mapfile -t options <<<"${given}"; fi
+  EXIT_HOOKS+=(stop_child_scripts)
+  run_child_script "${name%.sh}" "${script}" "${arguments[@]}" "${options[@]}" || status=$?
+  # Status 3 is a success: the dry run has passed. On a failure, exit silently, as the child has printed its own error.
+  if ((status != 0 && status != 3)); then exit "$((status == 1 ? 70 : status))"; fi
+}
+
+# Runs check.sh, or a script in rare/, from one of phases 1 to 4. The child shares the phase's temporary directory, so a
+# backup is extracted only once, and the operator enters the backup key only once.
+# Changes for its caller: starts the given script.
+run_script_for_phase() { PLAN_SCRATCH="${SCRATCH}" run_bundle_script "$@"; }
+
+# Runs one step of a script in rare/, the folder for steps that most recoveries skip. A dry run only lists the step.
+# Changes for its caller: runs the given step.
+run_rare_step() {
+  local name="$1" step="$2"
+  run_script_for_phase "rare/${name}.sh" --host "${HOST}" --step "${step}" ${OPTIONS[--apply]:+--apply} </dev/null >&3
+}
+
+# Stops the child scripts and waits for them, so that no child makes a change after this script has exited.
+# Trusted: it signals only processes that this script has started.
+stop_child_scripts() {
+  local pid_file pid
+  for pid_file in "${SCRATCH}"/child-script.*; do
+    if ! read -r pid <"${pid_file}" || ! kill "${pid}"; then continue; fi
+    wait_for_process "${DEADLINE_FRESH}" "${pid}"
   done
-  sed -E "${program}"
 }
 
 # ==== 3. Cluster ======================================================================================================
@@ -280,6 +364,7 @@ replace_former_addresses() {
 # Starts a standalone etcd on a data directory, and makes it etcdctl's endpoint. The size limits are those of the
 # Control Plane's embedded etcd. The peer port listens only on loopback, so no member of the old cluster can connect.
 # Returns 1 if etcd exits; get_etcd_fatal_error then says why.
+# Changes for its caller: lets etcd write to the given directory.
 start_temporary_etcd() {
   local log_file="$1" directory="$2" listen_url="$3" client_url="$4"
   local certificates="${ETCDCTL_CACERT%/*}" megabytes
@@ -309,39 +394,9 @@ start_temporary_etcd() {
   [[ "${LAST_STATE}" == 'ready' ]]
 }
 
-# Prints the state of the temporary etcd: starting, ready, exited, or denied (it rejects the password).
-probe_temporary_etcd() {
-  local error
-  if [[ ! -d "/proc/${ETCD_PID}" ]]; then
-    echo exited
-  elif ! is_listening "${ETCDCTL_ENDPOINTS}"; then
-    echo starting
-  elif error=$(etcdctl_within "$((DEADLINE_ETCD / 3 + 1))" get plan-recovery 2>&1); then
-    echo ready
-  elif is_login_denied "${error}"; then
-    echo denied
-  else
-    debug "${error}"
-    return 1
-  fi
-}
-
-# Succeeds if an error from etcdctl means a wrong user or password. The text has to be matched, because etcdctl has no
-# separate exit status for that.
-is_login_denied() {
-  local error="$1"
-  [[ "${error}" == *'authentication failed'* ]]
-}
-
-# Prints the first fatal error in the log of the temporary etcd, if there is one.
-get_etcd_fatal_error() {
-  local log_file="$1"
-  jq -nRr 'first(inputs | select(test("^(panic|fatal error): ")),
-    (fromjson? | objects | select(.level | IN("panic", "fatal")) | "\(.msg): \(.error // "")"))' "${log_file}"
-}
-
 # Stops the temporary etcd with SIGKILL, because SIGTERM takes 7 s while watchers are connected. Killing etcd is safe,
 # because it is built to survive crashes.
+# Trusted: it signals only processes that this script has started.
 stop_temporary_etcd() {
   if [[ -z "${ETCD_PID:-}" ]]; then return 0; fi
   kill -KILL "${ETCD_PID}" || true
@@ -351,41 +406,6 @@ stop_temporary_etcd() {
 
 # == etcd-client.sh
 
-# Runs etcdctl with the default timeout.
-etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
-
-# Runs etcdctl with a timeout in seconds. On failure, saves etcdctl's arguments and the calling line numbers in a file.
-# exit_after_failed_query uses that file to name the failed request.
-etcdctl_within() {
-  local seconds="$1"
-  local limit status=0
-  seconds=$(add_time_for_name_lookup "${seconds}") || return
-  limit="$((seconds * ${WAIT_FACTOR:-1}))s"
-  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${limit}" --command-timeout "${limit}" "${@:2}" || status=$?
-  if ((status != 0)) && [[ -n "${SCRATCH:-}" ]]; then
-    printf '%s\n' "${BASH_LINENO[*]}" "${*:2}" >"${SCRATCH}/failed-etcd-request"
-  fi
-  return "${status}"
-}
-
-# Adds 10 s to a timeout if etcdctl's endpoint is a host name. The name lookup counts towards etcdctl's timeout, and
-# takes 5 s for each dead name server.
-add_time_for_name_lookup() {
-  local seconds="$1"
-  if [[ "${ETCDCTL_ENDPOINTS:-}" =~ //[0-9.-]*[A-Za-z][^/:]*:[0-9]+$ ]]; then seconds=$((seconds + 10)); fi
-  echo "${seconds}"
-}
-
-# Prints ID, PEER_URL, `voter` or `learner`, and NAME for each etcd member. A member that has never started has no name,
-# and is listed as a learner. This parses etcdctl's text output rather than JSON, because jq rounds 64-bit IDs.
-get_etcd_members() {
-  etcdctl_timed member list \
-    | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
-}
-
-# Prints the names of etcd's voting members.
-get_voters() { get_etcd_members | awk '$3 == "voter" { print $4 }' | sort; }
-
 # Exits unless this host is the only voting member of etcd.
 require_sole_voting_member() {
   local voters
@@ -394,18 +414,6 @@ require_sole_voting_member() {
     die 78 "the voting members are ${voters:-none}, but ${HOST} should be the only one" \
       "roll back with rollback.sh, then start again with ${PREPARE_SCRIPT}"
   fi
-}
-
-# Prints the prefix of all the Control Plane's etcd keys (its etcd_key_root), which is usually empty. To find the
-# prefix, this searches for the key that ends in /hosts/HOST.
-get_etcd_key_prefix() {
-  local suffix="/hosts/${HOST}"
-  local key
-  key=$(etcdctl_timed get --keys-only "${suffix}") || return
-  if [[ -z "${key}" ]]; then
-    key=$(etcdctl_timed get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
-  fi
-  printf '%s\n' "${key%"${suffix}"}"
 }
 
 # ==== 9. Restore ======================================================================================================
@@ -429,26 +437,6 @@ require_restored_backup_not_corrupt() {
     die 78 "${source} contains a CORRUPT alarm that may be about its own data" \
       "roll back with rollback.sh, then recover from a server's own data, or from a backup that was taken before the alarm"
   fi
-}
-
-# ==== 3. Cluster ======================================================================================================
-
-# == alarms.sh
-# etcd raises a CORRUPT alarm when its members have different data. The alarm has the faulty member's ID in decimal,
-# unless etcd cannot tell which member is faulty.
-
-# Succeeds if the output of "etcdctl alarm list" has a CORRUPT alarm that may be about the given member. If the member's
-# ID is unknown (empty), any CORRUPT alarm counts.
-may_member_be_corrupt() {
-  local member="$1" alarms="$2"
-  local alarm
-  while IFS= read -r alarm; do
-    if [[ "${alarm}" != *CORRUPT* ]]; then continue; fi
-    if [[ -z "${member}" || ! "${alarm}" =~ memberID:([1-9][0-9]*) || "${BASH_REMATCH[1]}" == "${member}" ]]; then
-      return 0
-    fi
-  done <<<"${alarms}"
-  return 1
 }
 
 # ==== 12. Promotion ===================================================================================================
@@ -490,14 +478,6 @@ block_unsafe_promotions() {
   done <<<"${nodes}"
 }
 
-# Saves each node's primary at the time of the restore, so that a rollback can tell whether the primary has changed. A
-# backup may be out of date, so after a restore from a backup the primaries are saved as unknown.
-record_restored_leaders() {
-  local nodes
-  if is_restored_from_backup; then nodes=$(jq -c '.leader = null'); else nodes=$(cat); fi
-  run write_file "${RUN_DIR}/nodes" <<<"${nodes}"
-}
-
 # Holds a node: blocks every promotion in it, by setting its Patroni leader key to a member that does not exist. Also
 # records which hosts are fenced, so that an up-to-date replica can later be promoted without waiting for those hosts.
 # If Patroni is paused, no host is recorded as fenced. A paused Patroni does not demote its primary, so only the
@@ -527,13 +507,6 @@ END
   info "Holding ${scope}: it has no primary until its instances have been compared. Its running instances still serve reads"
 }
 
-# Records in a local file that a node is held, so that triage.sh and watch.sh can report the hold even without etcd.
-write_promotion_hold_file() {
-  local scope="$1"
-  run mkdir -p -- plan-recovery/holds
-  run touch -- "plan-recovery/holds/${scope}"
-}
-
 # ==== 10. Databases ===================================================================================================
 # Reads what the API, etcd and Postgres say about each database, and stops and starts its instances. A restored etcd
 # may be out of date, so evidence about the data itself comes from Postgres.
@@ -543,26 +516,8 @@ write_promotion_hold_file() {
 # == records.sh
 # Reads what etcd stores about databases. Each node of a database is one Patroni cluster, which Patroni calls a scope.
 
-# Prints the output of an etcdctl query, or exits.
-read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
-
-die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD:-}}" 'run this script again in a minute'; }
-
-# Prints the databases' state in etcd as one JSON object (see jq_decode_records), or exits. It has the recovery's keys,
-# Patroni's keys and the Control Plane's instances, all at one revision. Arguments are further key prefixes to read.
-# The first attempt assumes that the Control Plane's keys begin with KEY_ROOT, which is usually empty. Their real prefix
-# is looked up only if that attempt fails, because the lookup costs another etcd login.
-# shellcheck disable=SC2120  # most callers need no further prefix
-read_etcd_database_state() {
-  local records root
-  if ! records=$(read_etcd_state_under_key_root "${KEY_ROOT:-}" "$@" 2>/dev/null); then
-    root=$(retry_once get_etcd_key_prefix) || die_etcd_unreadable
-    records=$(read_etcd_state_under_key_root "${root}" "$@") || die_etcd_unreadable
-  fi
-  printf '%s\n' "${records}"
-}
-
 # Reads the keys for read_etcd_database_state in one etcd transaction. Fails if `root` is not the right key prefix.
+# Trusted: its transaction consists only of `get` requests.
 read_etcd_state_under_key_root() {
   local root="$1" prefixes=("/hosts/${HOST}" /instances/ "${@:2}")
   local requests response values value
@@ -576,97 +531,7 @@ read_etcd_state_under_key_root() {
   done | jq_decode_records -nce --arg root "${root}" /dev/fd/4 - 4<<<"${response}"
 }
 
-get_nodes_with_replicas() { read_etcd_database_state | jq_list_replicated_nodes -c; }
-
-# == decode-records.jq
-
-# Turns the raw etcd keys that read_etcd_database_state has fetched into one JSON object. The object has Patroni's keys,
-# the instances, and a field for each folder of keys below plan-recovery/.
-# The first input is etcd's response. Each further input maps a gzipped value in that response to its contents.
-# Prints nothing if $root is not the Control Plane's key prefix.
-jq_decode_records() {
-  jq '
-    [input.responses[].Response[].kvs[]?] as $entries | ([inputs] | add) as $contents
-    | $entries | map({key: (.key | @base64d), value: (.value // "" | $contents[.] // (@base64d | (fromjson? // .)))})
-    | def below($prefix): map(select(.key | startswith($prefix)) | .key |= ltrimstr($prefix)) | from_entries;
-      select(below("\($root)/hosts/") != {})
-    | {recovery: (from_entries["plan-recovery"] // ""), incident: (from_entries["plan-recovery/incident"] // ""),
-      patroni: below("/patroni/"), resources: below("\($root)/resource_state/"),
-      instances: [below("\($root)/instances/")[] | {id: .instance_id, host: .host_id, database: .database_id,
-        scope: "\(.database_id):\(.node_name)", created_at}]}
-      + ([("accepted baselines cleared holds losses promotions quarantine removed repairs restore retired schemas",
-          "set-up timelines verdicts warnings" | . / " ")[]
-        as $folder | {($folder): below("plan-recovery/\($folder)/")}] | add)
-    # Keep a quarantine only if the `created_at` saved with it matches the instance'\''s. An instance that was
-    # removed and added again has the same id, but must not inherit the old quarantine.
-    | .quarantine as $records | .quarantine = [.instances[] | ($records[.id] | values) as $record
-      | select($record.created_at == .created_at) | . + $record]' "$@"
-}
-
-# == list-replicated-nodes.jq
-
-# Reads the etcd keys that read_etcd_database_state prints. Prints an object for each database node that has replicas,
-# or whose promotion is blocked by a hold. Its fields include:
-#   leader        the name in Patroni's leader key, or null
-#   timeline      the highest timeline that Patroni knows of
-#   position      the last WAL position that a primary published
-#   synchronous   with synchronous_mode, the instances that are sure to have every acknowledged commit. If a
-#                 commit needs only some of the standbys (quorum mode), only the primary is sure to have it
-#   instances     the node's instances. `is_registered` means that an instance has a Patroni member key, and so could
-#                 become the leader. `quarantine` is the record of its quarantine, or null. `is_given_up` means that
-#                 its host has left the cluster before the database could drop it
-jq_list_replicated_nodes() {
-  jq '
-    . as {$instances, $holds, $quarantine, $removed, patroni: $keys}
-    | [$keys | to_entries[] | (.key / "/") as [$scope, $kind, $id] | select($kind == "members")
-      | {$scope, $id, timeline: .value.timeline?}] as $members
-    | [($instances, $members | group_by(.scope)[] | select(length > 1)[0].scope),
-      ($keys | to_entries[] | select(.value == "plan-recovery-hold").key | rtrimstr("/leader"))] | unique[] as $scope
-    | ($members | map(select(.scope == $scope))) as $registered
-    | $keys["\($scope)/config"] as $config | ($config.synchronous_mode | tostring | ascii_downcase) as $mode
-    | {$scope, database: ($scope / ":")[0], leader: $keys["\($scope)/leader"],
-      timeline: ([1, $registered[].timeline, ($keys["\($scope)/history"] | .[]?[0] + 1)] | max),
-      position: ($keys["\($scope)/status"].optime? // null),
-      is_paused: ($config.pause == true), fenced: ($holds[$scope].fenced // []), was_paused: $holds[$scope].was_paused,
-      is_strictly_synchronous: ($config | .synchronous_mode and .synchronous_mode_strict),
-      synchronous: ($keys["\($scope)/sync"] | if $mode | IN("null", "false", "off") then null
-        elif $mode == "quorum" and .quorum != 0 then [.leader] else [.leader] + (.sync_standby // "") / "," end),
-      instances: [$instances[] | select(.scope == $scope) | .is_registered = IN(.id; $registered[].id)
-        | .is_given_up = IN(.host; $removed[($scope / ":")[0]].lost_hosts[]?)
-        | .id as $id | .quarantine = [$quarantine[]? | select(.id == $id)][0]]}' "$@"
-}
-
-# ==== 5. State ========================================================================================================
-# What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
-# own directory, $RUN_DIR. The restore plan there says what to do, and the record of steps says what has been done.
-#
-# Sets: PLAN, RECORDED, RECOVERY_ID, RESTORE, RUN_DIR
-# State in $RUN_DIR: before, id, source, steps, undone
-
-# == restore-plan.sh
-# The restore plan lists everything that phases 1 to 4 will do. check.sh writes it, and phase 1 stores it in RUN_DIR.
-
-# Succeeds if the restore plan includes the given step.
-is_planned() {
-  local step="$1"
-  is_listed "${step}" "${RESTORE[steps]}"
-}
-
-# Succeeds if this recovery restores a backup, rather than this host's own etcd data.
-is_restored_from_backup() { [[ "$(<"${RUN_DIR}/source")" != "${DATA_DIR}/etcd" ]]; }
-
 # ==== 12. Promotion ===================================================================================================
-
-# == record-hold.jq
-
-# Reads a database node, and builds the record of its hold. $hosts lists the hosts that may count as fenced.
-jq_record_hold() {
-  jq '
-    ($hosts / ",") as $hosts
-    | if .is_paused or .was_paused then {fenced: [], was_paused: true}
-      elif .leader == "plan-recovery-hold" then {fenced: (.fenced - (.fenced - $hosts))}
-      else {fenced: $hosts} end' "$@"
-}
 
 # == quarantine.sh
 # Protects the data of an instance that was absent during a promotion.
@@ -694,19 +559,6 @@ quarantine_instance() {
   run etcdctl_timed put "plan-recovery/quarantine/${id}" "${record}"
   # Change: etcdctl user revoke-role instance-<instance> ... (one on a lost host: it cannot start until its WAL is checked)
   run etcdctl_timed user revoke-role "instance-${id}" "instance-${id}"
-}
-
-# Prints the roles of an etcd user, or nothing if the user does not exist. etcdctl fails in the same way for a missing
-# user and for an etcd that does not answer, so the list of users is read to tell the two apart.
-get_etcd_roles() {
-  local user="$1"
-  local entry users
-  if ! entry=$(etcdctl_timed user get -w json "${user}" 2>/dev/null); then
-    users=$(read_etcd user list)
-    if ! is_listed "${user}" "${users}"; then return 0; fi
-    entry=$(read_etcd user get -w json "${user}")
-  fi
-  jq -r '.roles[]?' <<<"${entry}"
 }
 
 # Quarantines the replicas on lost hosts, for a node whose primary has survived. This is a precaution: a network
@@ -742,463 +594,123 @@ set_restored_data_owner() {
   fi
 }
 
-# #### Checks ##########################################################################################################
+# ==== 1. Base =========================================================================================================
 
-# ==== 5. State ========================================================================================================
+# == heartbeat.sh
+# Prints "Still working" whenever a script has printed nothing for a while, so that it does not appear to hang.
 
-# == phases.sh
-# Lets phases 2 to 4 verify that nothing has changed since phase 1. For that, phase 1 ends by saving a checkpoint: the
-# restore plan's checksum, the uptime, and a digest of the original etcd data.
-
-# Exits unless phase 1 has finished here with this bundle, and has not been rolled back or superseded.
-# Sets RUN_DIR and RECOVERY_ID.
-require_finished_phase_1() {
-  local current
-  select_current_recovery_dir
-  current=$(get_current_recovery_dir plan-recovery)
-  if [[ -n "${current}" && "${current}" != "${RUN_DIR}" ]]; then
-    die 78 'phase 1 was run from another bundle' "continue with the bundle that ran phase 1, or run ${PREPARE_SCRIPT} first"
-  elif is_recovery_abandoned; then
-    die 78 'the recovery that phase 1 began was rolled back or superseded' "run ${PREPARE_SCRIPT} first"
-  elif ! has_recovery_file id || { ! has_recorded_step prepare && ! has_started_restored_cluster; }; then
-    die 78 'phase 1 has not finished on this machine' "run ${PREPARE_SCRIPT} first"
-  fi
-  RECOVERY_ID=$(<"${RUN_DIR}/id")
-  debug "Continuing recovery ${RECOVERY_ID}"
-  require_matching_recovery_number
-}
-
-# Exits with status 0 if this phase is already done, or if the Control Plane has been started on the restored data.
-# Phases 2 and 3 modify etcd's files directly, so they must never run once the Control Plane has used those files.
-exit_if_phase_done() {
-  if has_started_restored_cluster; then exit_already_done; fi
-  exit_if_done
-}
-
-# == run-directory.sh
-# Each recovery has a directory on each host, RUN_DIR. These functions choose it and create it.
-
-# Succeeds if the named file exists in RUN_DIR. To learn how far a recovery has come, use get_recovery_state instead.
-has_recovery_file() {
-  local name="$1"
-  [[ -e "${RUN_DIR}/${name}" ]]
-}
-
-# Tells the operator that this script has nothing left to do, and exits with status 0.
-exit_already_done() {
-  if [[ -n "${PLAN_SCRATCH:-}" ]]; then exit 0; fi # the calling phase prints the message
-  if is_run_by_recover_sh; then info 'Already done'; else info "Already done. Next: ${NEXT}"; fi
-  exit 0
-}
-
-# Exits successfully if this script has already finished for its target host, in the current recovery.
-exit_if_done() {
-  if has_recorded_step "${JOB}${TARGET:+-${TARGET}}"; then exit_already_done; fi
-}
-
-# Succeeds if this bundle may continue the recovery with the given ID. The recovery must have begun on RECOVERY_HOST,
-# with this bundle or with one that differs only in its timeouts. Such bundles have different IDs (PLAN), so they are
-# recognized by PLAN_FAMILY: a digest that ignores timeouts, and is part of every new recovery ID.
-is_recovery_of_this_bundle() {
-  local recovery_id="$1"
-  [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ ]] \
-    || [[ "${recovery_id}" =~ ^"${CLUSTER}-${RECOVERY_HOST}"-[0-9a-f]+-[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
-}
-
-# Lets a bundle that was recompiled with other timeouts continue the current recovery. Sets PLAN, this bundle's ID, to
-# the ID of the bundle that began the recovery, because the recovery's directory is named after that ID.
-use_bundle_id_of_current_recovery() {
-  local directory
-  directory=$(get_current_recovery_dir plan-recovery)
-  if [[ "${directory}" =~ -[0-9]+$ ]] && is_recovery_of_this_bundle "$(<"${directory}/id")"; then
-    directory="${directory##*/}"
-    PLAN="${directory%-*}"
-  fi
-}
-
-# Sets RUN_DIR to this bundle's highest-numbered recovery directory, plan-recovery/PLAN-N. If none exists, N is 1.
-select_latest_recovery_dir() {
-  local directory latest=1
-  use_bundle_id_of_current_recovery
-  for directory in "plan-recovery/${PLAN}"-*; do
-    if [[ "${directory#"plan-recovery/${PLAN}-"}" =~ ^[1-9][0-9]*$ ]] && ((BASH_REMATCH[0] > latest)); then
-      latest="${BASH_REMATCH[0]}"
-    fi
-  done
-  RUN_DIR="plan-recovery/${PLAN}-${latest}"
-}
-
-# Sets RUN_DIR to the directory of this host's most recent recovery. If another bundle began that recovery, or if there
-# is none, uses the highest-numbered recovery directory of this bundle instead.
-select_current_recovery_dir() {
-  use_bundle_id_of_current_recovery
-  RUN_DIR=$(get_current_recovery_dir plan-recovery)
-  if [[ "${RUN_DIR}" != "plan-recovery/${PLAN}"-* ]]; then select_latest_recovery_dir; fi
-}
-
-# Exits if --incident names a different recovery than the one in RUN_DIR.
-require_matching_recovery_number() {
-  local number="${RUN_DIR##*-}"
-  if [[ "${OPTIONS[--incident]:-${number}}" != "${number}" ]]; then
-    die 78 "the latest recovery is number ${number}, not ${OPTIONS[--incident]}" 'leave out --incident'
-  fi
-}
-
-# == progress.sh
-# Works out how far a recovery has come on this host, from its record of finished steps.
-# Two facts count even if the record lacks them: the original data has been set aside, and the start guard is open. A
-# power cut can come between a change and its line in the record, and the record may have been deleted by accident.
-
-# Prints the state of the recovery in a directory. That is its stage (see get_recovery_stage), or one of these:
-#   quorum-intact   the recovery only replaces hosts of a cluster that has kept its quorum, so nothing was restored
-#   superseded      a later recovery has begun
-#   rolling-back    a rollback has begun
-#   rolled-back     the rollback has finished
-get_recovery_state() {
-  local RUN_DIR="$1"
-  local -A RECORDED
-  load_step_record || return
-  if [[ -n "${RECORDED['quorum-intact']:-}" ]]; then
-    echo quorum-intact
-  elif [[ -n "${RECORDED[superseded]:-}" ]]; then
-    echo superseded
-  elif [[ -n "${RECORDED[undo]:-}" || "${RUN_DIR##*/}" == *.undone* ]]; then
-    echo rolled-back
-  elif [[ -e "${RUN_DIR}/undone" ]]; then
-    echo rolling-back
-  else
-    get_recovery_stage "${RUN_DIR}"
-  fi
-}
-
-# Prints the furthest stage that the recovery in a directory has reached, even if it was rolled back or superseded.
-#   on the recovery host   none, begun, restored, started (the restored cluster may have accepted writes), finished
-#   on any other host      none, begun, cleared (the host has set its old etcd data aside), rejoined
-get_recovery_stage() {
-  local RUN_DIR="$1"
-  local -A RECORDED
-  load_step_record || return
-  if [[ -n "${RECORDED[verify]:-}" ]]; then
-    echo finished
-  elif [[ -n "${RECORDED[started]:-}${RECORDED[start]:-}" ]] || has_allowed_restored_etcd_start "${RUN_DIR}"; then
-    echo started
-  elif [[ -n "${RECORDED[reattach]:-}${RECORDED[join]:-}" ]] \
-    || [[ -n "${RECORDED['client-clear']:-}${RECORDED['client-restart']:-}" ]]; then
-    echo rejoined
-  elif [[ -n "${RECORDED[cleared]:-}" ]]; then
-    echo cleared
-  elif [[ -n "${RECORDED[restore]:-}${RECORDED[rewrite]:-}" || -e "${RUN_DIR}/before/etcd" ]]; then
-    echo restored
-  elif [[ -n "${RECORDED[prepare]:-}" ]] || has_any_file "${RUN_DIR}"/{id,before}; then
-    echo begun
-  else
-    echo none
-  fi
-}
-
-# Succeeds if this is the recovery host, and phase 4 has allowed its Control Plane to start. Two things must exist:
-#   joined/RECOVERY_ID   the directory that the start guard requires. Phase 4 creates it, but so does a rejoining host
-#   source               a file that only the recovery host has
-has_allowed_restored_etcd_start() {
-  local directory="$1"
-  [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
-}
-
-# Prints the directory of the latest recovery under plan-recovery/, whichever bundle began it, or nothing. Recoveries
-# are compared by modification time, because their numbers restart at 1 on a rebuilt recovery host.
-get_current_recovery_dir() {
-  local parent="$1"
-  local RUN_DIR current=''
-  local -A RECORDED
-  for RUN_DIR in "${parent}"/*-[0-9]*; do # avoids snapshots/, which may be a network mount that hangs
-    if [[ ! -e "${RUN_DIR}/id" ]]; then continue; fi
-    load_step_record || return
-    if [[ -n "${RECORDED[superseded]:-}" ]]; then continue; fi
-    if [[ -z "${current}" || "${RUN_DIR}/id" -nt "${current}/id" ]]; then current="${RUN_DIR}"; fi
-  done
-  printf '%s\n' "${current}"
-}
-
-# Succeeds if the recovery in RUN_DIR is in one of these states.
-is_recovery_in_state() {
-  local state
-  state=$(get_recovery_state "${RUN_DIR}") || abort
-  is_one_of "${state}" "$@"
-}
-
-# Succeeds if the recovery in RUN_DIR cannot be continued: it was rolled back or superseded, or restored nothing.
-is_recovery_abandoned() { is_recovery_in_state rolling-back rolled-back superseded quorum-intact; }
-
-# Succeeds if the furthest stage that the current recovery has reached, such as `restored`, is one of the arguments.
-has_recovery_stage() {
-  local stage
-  stage=$(get_recovery_stage "${RUN_DIR}") || abort
-  is_one_of "${stage}" "$@"
-}
-
-has_started_restored_cluster() { has_recovery_stage started finished; }
-
-# == steps.sh
-# The record of finished steps: the file `steps` in a recovery's directory. It lets an interrupted script continue.
-# Each line is `STEP TIME [RESULT]`, or `STEP forgotten` if the step has to run again. A later line replaces an earlier
-# one. A script that finishes is recorded under the name of its job, such as `restore`.
-
-# Adds a step to the record, with an optional result.
-record_step() {
-  local name="$1" result="${2:-}"
-  local now
-  now=$(date +%s)
-  run append_line "${RUN_DIR}/steps" "${name} ${now}${result:+ ${result}}"
-}
-
-# Adds a step to the record, unless it is there already.
-record_step_once() {
-  local name="$1"
-  if ! has_recorded_step "${name}"; then record_step "${name}"; fi
-}
-
-# Succeeds if the record has the given step.
-has_recorded_step() {
-  local name="$1"
-  local -A RECORDED
-  load_step_record || abort
-  [[ -n "${RECORDED["${name}"]:-}" ]]
-}
-
-# Reads the record in RUN_DIR into RECORDED, which maps each step to `TIME [RESULT]`. The caller declares that array.
-load_step_record() {
-  local name='' entry
-  RECORDED=()
-  load_steps_of_earlier_release || return
-  if [[ ! -e "${RUN_DIR}/steps" ]]; then return 0; fi
-  # bash takes a read error for the end of the file, so cat has to tell the two apart.
-  if ! read -r _ 2>/dev/null <"${RUN_DIR}/steps"; then cat -- "${RUN_DIR}/steps" >/dev/null || return; fi
-  while read -r name entry || [[ -n "${name}" ]]; do
-    case "${entry}" in
-      '') ;; # a power cut has torn this line
-      [0-9]*) RECORDED["${name}"]="${entry}" ;;
-      *) RECORDED["${name}"]='' ;;
-    esac
-  done <"${RUN_DIR}/steps"
-}
-
-# Earlier releases left one file for each step, such as 05-remove-host-2-on-host-1.sh.done. Adds those steps to RECORDED.
-load_steps_of_earlier_release() {
-  local file name
-  local -A new_name_of=([clear]='client-clear' [restart]='client-restart' ['start-clients']='clients'
-    [returned]='reattach' [closed]='verify')
-  for file in "${RUN_DIR}"/{*.sh.done,started,cleared,joining,returned,closed,superseded,quorum-intact} \
-    "${RUN_DIR}"/{new-machine,new-node,deploying,from-backup}; do
-    if [[ ! -e "${file}" ]]; then continue; fi
-    name="${file##*/}"
-    if [[ "${name}" =~ ^([0-9]+-)?(.+)-on-"${HOST:-}"\.sh\.done$ ]]; then name="${BASH_REMATCH[2]}"; fi
-    RECORDED["${new_name_of["${name}"]:-${name}}"]=$(get_modification_time "${file}") || return
-  done
-}
-
-# ==== 6. Quorum =======================================================================================================
-# Decides whether quorum is lost. A recovery never begins beside a cluster that can elect a leader. A server that does
-# not answer may only be cut off, so it does not count as lost unless the operator confirms that it is fenced.
-#
-# Sets: EXIT_HOOKS
-# State in plan-recovery/, on disk or in etcd: leader-seen
-
-# == stale-plan.sh
-# Stops phases 1 to 4 if the restore plan no longer fits. Each phase begins by running check.sh, which is read-only.
-
-# Exits unless the check finds no returned majority and, until the restored cluster has started, no newer revision, no
-# second recovery, no changed data and no expired restore plan. `job` says which guards of check.sh are to run.
-require_guards_to_pass() {
-  local job="$1"
-  local original
-  original=$(get_original_data_dir)
-  # check.sh locks the original data through descriptor 6. The lock lasts for as long as this script keeps that open.
-  if [[ -e "${original}/member/snap/db" ]]; then exec 6<"${original}/member/snap/db"; fi
-  run_check --before "${job}"
-}
-
-# Runs check.sh with the given options, and exits if it fails.
-run_check() {
-  EXIT_HOOKS+=(record_old_cluster_leader)
-  run_script_for_phase check.sh --host "${HOST}" "$@" >&3
-}
-
-# Runs when a phase exits. If check.sh has seen the old cluster with a leader, saves that evidence of a network partition
-# with the revision of this host's etcd data. The operator may power that leader off, and no later probe would see it.
-# A dry run saves it only if its restore plan may be applied later: with --save-plan, or under an interactive recover.sh.
-record_old_cluster_leader() {
-  local revision=''
-  if [[ -e "${SCRATCH}/leader-seen" ]]; then revision=$(<"${SCRATCH}/leader-seen"); fi
-  if [[ -z "${revision}" ]]; then return 0; fi
-  if is_dry_run && [[ -z "${OPTIONS['--save-plan']:-}" ]] && ! can_prompt_operator; then return 0; fi
-  run mkdir -p -- plan-recovery
-  run write_file plan-recovery/leader-seen <<<"${revision}"
-}
-
-# ==== 5. State ========================================================================================================
-
-# == set-aside.sh
-
-is_original_etcd_moved_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
-
-# Prints the current path of the original etcd directory, which this recovery may already have moved aside.
-get_original_data_dir() {
-  if is_original_etcd_moved_aside; then echo "${RUN_DIR}/before/etcd"; else echo etcd; fi
-}
-
-# == restore-plan.sh
-
-# Exits unless the restore plan is intact, and was made for this host with this bundle. Reads that plan into RESTORE.
-load_restore_plan() {
-  local file="$1" fix="$2"
-  local fields checksum name value
-  declare -gA RESTORE=()
-  if [[ ! -f "${file}" ]]; then die 78 "the restore plan ${file} does not exist" "${fix}"; fi
-  fields=$(get_output_allowing_failure '^[25] .*(jq: error|parse error)' jq_read_restore_plan -nrcS "${file}")
-  checksum=$(sha256sum <<<"${fields%%$'\n'*}")
-  while read -r name value; do RESTORE["${name:-none}"]="${value}"; done <<<"${fields#*$'\n'}"
-  if [[ "${RESTORE[format]:-} ${RESTORE[checksum]:-}" != "restore-plan/1 ${checksum%% *}" ]]; then
-    die 78 "${file} is damaged, has been edited, or is not a restore plan" "${fix}"
-  elif [[ "${RESTORE[recoveryHost]}" != "${HOST}" ]]; then
-    die 78 "${file} is a restore plan for ${RESTORE[recoveryHost]}, not ${HOST}" "${fix}"
-  elif [[ "${RESTORE[bundle]}" != "${PLAN}" ]]; then
-    die 78 "${file} was made with another bundle" "use that bundle, or ${fix}"
-  fi
-}
-
-# == read-restore-plan.jq
-
-# Converts a restore plan into lines for bash. Line 1 is the plan without its checksum, so that the caller
-# can recompute the checksum. Each further line is NAME VALUE, for a field that the phases use.
-jq_read_restore_plan() {
-  jq '
-    [inputs] | select(length == 1)[0]
-    | del(.checksum), ({checksum, format, steps, fence, survivors} + .promotion + .facts.options
-      + (.facts | {recoveryHost: .host, bundle, recovery, boot, uptime, addresses, fileRevision: .data.fileRevision})
-      + {decisions: [.facts.decisions | to_entries[] | "\(.key)=\(.value)"]}
-      + (.facts.backup | {backupFile: .file, backupRevision: .revision, backupMember: .member})
-      + (.facts.orchestrator | del(.settings))
-      + (.facts.servers | map({"server:\(.id)": [.state, .revision // "unknown"]}) | add)
-      | to_entries[] | select(.value) | "\(.key) \([.value] | flatten | map(tostring) | join(" "))")' "$@"
-}
-
-# ==== 4. Service ======================================================================================================
-# This machine's identity and credentials, and how its Control Plane is stopped and started. Each orchestrator has its
-# own version of these functions, and a script has only one, so later modules need not tell them apart.
-#
-# Sets: ETCDCTL_CACERT, ETCDCTL_CERT, ETCDCTL_KEY, ETCDCTL_USER
-
-# == credentials.sh
-
-# Exits unless the etcd credentials in a directory can be read. Exports the credentials for etcdctl. Unlike
-# require_own_etcd_credentials, this does not validate them, because check.sh or the previous phase has just done so.
-require_readable_etcd_credentials() {
-  local directory="$1"
-  if ! load_credentials "${directory}"; then
-    die 78 "${directory}/generated.config.json is missing or has no etcd credentials" 'run bash recover.sh'
-  fi
-}
-
-# Exports the etcd credentials from a data directory for etcdctl. The password goes into the environment, because any
-# user can read a command line.
-load_credentials() {
-  local directory="$1"
-  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
-  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
-  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
-  export ETCDCTL_USER=''
-  if [[ ! -r "${directory}/generated.config.json" ]]; then return 1; fi
-  ETCDCTL_USER=$(jq -Rsr 'fromjson? | objects | select(.etcd_username and .etcd_password)
-    | "\(.etcd_username):\(.etcd_password)"' "${directory}/generated.config.json") || abort
-  [[ -n "${ETCDCTL_USER}" ]]
-}
-
-# ==== 2. Addresses ====================================================================================================
-
-# == new-addresses.sh
-
-# Updates the address variables of hosts whose IP address has changed. Reads the file plan-recovery/addresses, and then
-# the options --moved and --address, which override it. The file comes from the first given data directory that has it.
-load_new_addresses() {
-  local directory host former address move
-  local moves="${OPTIONS[--moved]:-}"
-  declare -gA FORMER_ADDRESS_OF=()
-  for directory in "$@"; do
-    if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
-    while read -r host former address; do
-      # Apply a saved move only if the inventory still has the old address. Otherwise the bundle is newer than the move.
-      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then set_host_address "${host}" "${address}"; fi
-    done <"${directory}/plan-recovery/addresses"
-    break
-  done
-  # shellcheck disable=SC2034  # only the scripts that save address changes read it
-  SAVED_ADDRESS_CHANGES=$(if has_any_address_changed; then list_address_changes; fi)
-  if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
-  for move in ${moves//,/ }; do
-    require_valid_new_address "${move%%=*}" "${move#*=}"
-    set_host_address "${move%%=*}" "${move#*=}"
-  done
-}
-
-require_valid_new_address() {
-  local host="$1" address="$2"
-  local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
-  if [[ -z "${known}" ]]; then
-    die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
-  elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
-    die 64 "${address} is not an IP address that other hosts can reach" "to list the addresses of ${host}, run there: ip -o address"
-  elif ! is_ip_address "${known%% *}"; then
-    die 64 "the inventory has a host name for ${host} (${known%% *}), not an IP address" \
-      "make that name resolve to ${address}, and leave ${host} out of --address and --moved"
-  elif ! is_same_ip_version "${address}" "${known%% *}"; then
-    die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
-  fi
-  # Reject an address of another machine. Two hosts with the same old address run on one machine, so they may share the
-  # new address too.
-  machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
-  for other in "${!ADDRESSES_OF[@]}"; do
-    other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
-    if [[ "${other_machine}" != "${machine}" ]] && is_listed "${address}" "${other_machine} ${ADDRESSES_OF["${other}"]}"; then
-      die 78 "${address} is, or was, the address of ${other}" "give ${host} an address of its own"
+# Prints "Still working" after every 15 s of silence. Reads events from standard input: `output` resets the timer,
+# `step TITLE` names a step that is not on the screen, and `question PID` pauses the notices during a prompt. If the SSH
+# session drops during a prompt, this kills the prompting process, so that the script releases its lock.
+# Trusted: it signals only the process of this script that waits at a prompt.
+print_still_working_notices() {
+  local event last='output' step='' silent=0 status
+  while kill -0 "$$"; do
+    status=0
+    read -rt 15 event || status=$?
+    if ((status == 0)) && [[ "${event}" == 'step '* ]]; then
+      step=": ${event#step }"
+    elif ((status == 0)); then
+      last="${event}" silent=0
+    elif ((status <= 128)); then
+      break # the script has exited
+    elif [[ "${last}" == 'output' ]] && kill -0 "$$"; then
+      silent=$((silent + 15))
+      print_line "Still working (${silent} s)${step}"
+    elif [[ "${last}" == 'question '* ]] && has_session_dropped; then
+      kill "${last#question }" || true
     fi
   done
 }
 
-# Replaces a host's address in every variable that contains it, and remembers the former address. Variables that this
-# script does not define are skipped.
-set_host_address() {
-  local host="$1" address="$2"
-  local current="${ADDRESSES_OF["${host}"]%% *}" name
-  local -a names=()
-  for name in ADDRESSES_OF API_URL_OF CLIENT_URL_OF PEER_URL_OF; do
-    if declare -p "${name}" &>/dev/null; then names+=("${name}[${host}]"); fi
+# == tools.sh
+
+# Puts the tools that ship in the bundle first in PATH, after verifying their checksums, and sets BUNDLED_TOOLS_DIR.
+# Trusted: it puts only the reviewed tools in PATH.
+use_bundled_tools() {
+  local architecture expected folder
+  if ((${#BUNDLED_TOOLS[@]} == 0)); then return; fi
+  architecture=$(uname -m)
+  architecture="${architecture/#x86_64/amd64}"
+  architecture="${architecture/#aarch64/arm64}"
+  expected=$(printf '%s\n' "${BUNDLED_TOOLS[@]}" | grep "  ${architecture}/") || expected=''
+
+  for folder in "${SELF%/*}"{,/..}; do
+    if [[ -z "${expected}" || ! -f "${folder}/SHA256SUMS" || ! -d "${folder}/tools/${architecture}" ]]; then
+      continue
+    fi
+    BUNDLED_TOOLS_DIR=$(realpath -- "${folder}/tools/${architecture}")
+    require_bundled_tool_checksums "${folder}/tools" "${architecture}" "${expected}"
+    PATH="${BUNDLED_TOOLS_DIR}:${PATH}"
+    debug "Using the bundled tools in ${BUNDLED_TOOLS_DIR}"
+    return
   done
-  if [[ "${host}" == "${HOST:-}" ]]; then names+=(ADDRESS API_URL CLIENT_URL PEER_URL); fi
-  if [[ "${host}" == "${RECOVERY_HOST:-}" ]]; then names+=(RECOVERY_{API,ETCD,MANAGER}); fi
-  for name in "${names[@]}"; do
-    if [[ -n "${!name:-}" ]]; then printf -v "${name}" '%s' "${!name/"${current}"/${address}}"; fi
-  done
-  FORMER_ADDRESS_OF["${host}"]="${FORMER_ADDRESS_OF["${host}"]:-${current}}"
-  if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
+  info "This copy of the bundle has no tools/${architecture}: using this host's tools"
 }
 
-# Saves the known address changes in plan-recovery/addresses, for later scripts.
-record_new_addresses() {
-  local moves
-  if ! has_any_address_changed && [[ -z "${SAVED_ADDRESS_CHANGES}" ]]; then return 0; fi
-  moves=$(list_address_changes)
-  if [[ "${moves}" != "${SAVED_ADDRESS_CHANGES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
+# Verifies the checksums of the bundled tools. Skips the check if a parent script, such as recover.sh, has made it and
+# no tool has changed since. Hashing takes about a second, which would prolong the outage in each of phases 2 to 4.
+require_bundled_tool_checksums() {
+  local folder="$1" architecture="$2" expected="$3"
+  local files found
+  if files=$(get_file_attributes '%p %D %i %s %C@' "${BUNDLED_TOOLS_DIR}"/* 2>&1) \
+    && [[ "${PLAN_VERIFIED_TOOLS:-}" == "${expected} ${files}" ]]; then
+    return
+  fi
+  debug 'Verifying the bundled tools'
+  found=$(cd -- "${folder}" && get_output_allowing_failure '^1 .*(no such file|is a directory)' sha256sum -- "${architecture}"/*)
+  if [[ "${found}" != "${expected}" ]]; then
+    die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \
+      "copy the reviewed bundle again, or remove its tools/ to use this host's tools"
+  fi
+  require_executable_tools "${BUNDLED_TOOLS_DIR}"
+  export PLAN_VERIFIED_TOOLS="${expected} ${files}"
 }
 
-# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host whose IP address differs from the one in the inventory.
-list_address_changes() {
-  local moved_host
-  for moved_host in "${!FORMER_ADDRESS_OF[@]}"; do
-    echo "${moved_host} ${FORMER_ADDRESS_OF["${moved_host}"]} ${ADDRESSES_OF["${moved_host}"]%% *}"
-  done | sort
+# #### Rarer core ######################################################################################################
+
+# ==== 1. Base =========================================================================================================
+
+# == heartbeat.sh
+
+# Kills the process that prints "Still working", and waits for it to exit.
+# Trusted: it signals only processes that this script has started.
+stop_heartbeat() {
+  if [[ -z "${HEARTBEAT_PID:-}" ]]; then return 0; fi
+  kill -KILL "${HEARTBEAT_PID}"
+  wait_for_killed_processes "${HEARTBEAT_PID}"
 }
 
-# #### Rarer paths #####################################################################################################
+# == processes.sh
+# Ends a script's background jobs when it exits. Also ends their child processes, because jobs do not forward signals.
+
+# Terminates all background jobs and their child processes. Every process is suspended first. A running process could
+# otherwise start a new child, or report an error when its child is terminated.
+# Trusted: it signals only processes that this script has started.
+stop_background_jobs() {
+  local running pid frozen
+  local -a pids
+  running=$(jobs -p)
+  frozen=$(for pid in ${running}; do freeze_process_tree "${pid}"; done)
+  read -ra pids <<<"${frozen}"
+  if ((${#pids[@]} == 0)); then return 0; fi
+  kill -TERM "${pids[@]}"
+  kill -CONT "${pids[@]}"
+  wait_for_killed_processes "${pids[@]}"
+}
+
+# Suspends a process and its descendants, and prints their IDs. The descendants of a child script are skipped, because
+# that script stops them itself.
+# Changes for its caller: suspends the given process.
+freeze_process_tree() {
+  local pid="$1"
+  local child children=''
+  kill -STOP "${pid}" || return 0
+  printf '%s ' "${pid}"
+  if grep -qsx "${pid}" "${SCRATCH}"/child-script.*; then return 0; fi
+  read -r children <"/proc/${pid}/task/${pid}/children"
+  for child in ${children}; do freeze_process_tree "${child}"; done
+}
 
 # ==== 12. Promotion ===================================================================================================
 
@@ -1223,67 +735,14 @@ end_quarantine() {
   run etcdctl_timed del "plan-recovery/quarantine/${instance}"
 }
 
-# #### Helpers #########################################################################################################
+# #### Read-only #######################################################################################################
 
 # ==== 1. Base =========================================================================================================
-# Messages, options, waits, tools and files. Nothing here knows about a cluster.
-# An error says what failed and what to do next. Every wait has a limit. Data is renamed, never deleted.
-#
-# Sets: BUNDLED_TOOLS_DIR, EXIT_HOOKS, HEARTBEAT_PID, LAST_STATE, OPTIONS, PATH, PLAN_HEARTBEAT_FD,
-#   PLAN_TERMINAL_RELAY, PLAN_VERIFIED_TOOLS, WAIT_FACTOR
 
 # == child-scripts.sh
-# Some jobs, such as promotion and row repair, are scripts of their own, which other scripts start as one of their steps.
-
-# Runs another recovery script under this script's lock, and returns its exit status. The child runs in the background,
-# because bash delays signal handlers during a foreground command. The argument `name` is used for the child's PID file,
-# so that parallel children do not share a file.
-run_child_script() {
-  local name="$1" script="$2" arguments=("${@:3}")
-  local pid_file="${SHARED_SCRATCH}/child-script.${name}" status=0
-  if ! is_complete_script "${script}"; then die 69 "${script} is missing or incomplete" 'copy the reviewed bundle again'; fi
-  PLAN_LOCK_FD="${LOCK_FD}" bash "${script}" "${arguments[@]}" <&0 &
-  echo "$!" >"${pid_file}"
-  wait "$!" || status=$?
-  rm -f -- "${pid_file}" || abort
-  if ((status == 137)); then die 75 "${script##*/} was killed, and could not finish" 'run this script again'; fi
-  return "${status}"
-}
 
 # Succeeds if a script exists, and has its last line. An empty script cannot notice that itself, and exits with 0.
 is_complete_script() { [[ -f "$1" ]] && has_match -xF 'main "$@"' -- "$1"; }
-
-# Runs another script of this bundle, and exits if it fails. Passes on common options such as --verbose.
-run_bundle_script() {
-  local name="${1##*/}" script="${SELF%/*/*}/$1" arguments=("${@:2}")
-  local given status=0
-  local -a options=()
-  given=$(list_given_options --address --moved --incident --verbose --wait-factor)
-  if [[ -n "${given}" ]]; then mapfile -t options <<<"${given}"; fi
-  EXIT_HOOKS+=(stop_child_scripts)
-  run_child_script "${name%.sh}" "${script}" "${arguments[@]}" "${options[@]}" || status=$?
-  # Status 3 is a success: the dry run has passed. On a failure, exit silently, as the child has printed its own error.
-  if ((status != 0 && status != 3)); then exit "$((status == 1 ? 70 : status))"; fi
-}
-
-# Runs check.sh, or a script in rare/, from one of phases 1 to 4. The child shares the phase's temporary directory, so a
-# backup is extracted only once, and the operator enters the backup key only once.
-run_script_for_phase() { PLAN_SCRATCH="${SCRATCH}" run_bundle_script "$@"; }
-
-# Runs one step of a script in rare/, the folder for steps that most recoveries skip. A dry run only lists the step.
-run_rare_step() {
-  local name="$1" step="$2"
-  run_script_for_phase "rare/${name}.sh" --host "${HOST}" --step "${step}" ${OPTIONS[--apply]:+--apply} </dev/null >&3
-}
-
-# Stops the child scripts and waits for them, so that no child makes a change after this script has exited.
-stop_child_scripts() {
-  local pid_file pid
-  for pid_file in "${SCRATCH}"/child-script.*; do
-    if ! read -r pid <"${pid_file}" || ! kill "${pid}"; then continue; fi
-    wait_for_process "${DEADLINE_FRESH}" "${pid}"
-  done
-}
 
 # == data-directory.sh
 
@@ -1301,15 +760,6 @@ has_any_file() {
     if [[ -e "${path}" ]]; then return 0; fi
   done
   return 1
-}
-
-# Writes standard input to a file, which appears complete or not at all, even across a power cut.
-write_file() {
-  local path="$1"
-  cat >"${path}.new"
-  flush_to_disk "${path}.new"
-  mv -T -- "${path}.new" "${path}"
-  flush_to_disk "${path%/*}"
 }
 
 # Appends a line to a file, and flushes it to disk. Unlike write_file, this usually works on a full disk, because it
@@ -1521,7 +971,6 @@ get_modification_time() { get_file_attributes %Ts "$1"; }
 flush_to_disk() { with_timeout 600 sync --data -- "$@"; }
 
 # == heartbeat.sh
-# Prints "Still working" whenever a script has printed nothing for a while, so that it does not appear to hang.
 
 # Starts the background process that prints "Still working", unless a parent script has already done so.
 # A subshell starts it, so that it is not a child of this script. A child, even a disowned one, could make `wait` hang:
@@ -1536,36 +985,6 @@ start_heartbeat() {
   HEARTBEAT_PID=$(<"${SCRATCH}/heartbeat.pid")
   exec {PLAN_HEARTBEAT_FD}>"${SCRATCH}/heartbeat"
   export PLAN_HEARTBEAT_FD
-}
-
-# Kills the process that prints "Still working", and waits for it to exit.
-stop_heartbeat() {
-  if [[ -z "${HEARTBEAT_PID:-}" ]]; then return 0; fi
-  kill -KILL "${HEARTBEAT_PID}"
-  wait_for_killed_processes "${HEARTBEAT_PID}"
-}
-
-# Prints "Still working" after every 15 s of silence. Reads events from standard input: `output` resets the timer,
-# `step TITLE` names a step that is not on the screen, and `question PID` pauses the notices during a prompt. If the SSH
-# session drops during a prompt, this kills the prompting process, so that the script releases its lock.
-print_still_working_notices() {
-  local event last='output' step='' silent=0 status
-  while kill -0 "$$"; do
-    status=0
-    read -rt 15 event || status=$?
-    if ((status == 0)) && [[ "${event}" == 'step '* ]]; then
-      step=": ${event#step }"
-    elif ((status == 0)); then
-      last="${event}" silent=0
-    elif ((status <= 128)); then
-      break # the script has exited
-    elif [[ "${last}" == 'output' ]] && kill -0 "$$"; then
-      silent=$((silent + 15))
-      print_line "Still working (${silent} s)${step}"
-    elif [[ "${last}" == 'question '* ]] && has_session_dropped; then
-      kill "${last#question }" || true
-    fi
-  done
 }
 
 # Tells the process that prints "Still working" that the script has printed something, or is at a prompt.
@@ -1884,21 +1303,6 @@ report_error() {
 }
 
 # == processes.sh
-# Ends a script's background jobs when it exits. Also ends their child processes, because jobs do not forward signals.
-
-# Terminates all background jobs and their child processes. Every process is suspended first. A running process could
-# otherwise start a new child, or report an error when its child is terminated.
-stop_background_jobs() {
-  local running pid frozen
-  local -a pids
-  running=$(jobs -p)
-  frozen=$(for pid in ${running}; do freeze_process_tree "${pid}"; done)
-  read -ra pids <<<"${frozen}"
-  if ((${#pids[@]} == 0)); then return 0; fi
-  kill -TERM "${pids[@]}"
-  kill -CONT "${pids[@]}"
-  wait_for_killed_processes "${pids[@]}"
-}
 
 # Waits up to 3 s until the given processes have exited. Watches /proc/PID/cwd, which disappears as soon as a process
 # exits. /proc/PID itself can remain for seconds, until init reaps the process.
@@ -1907,18 +1311,6 @@ wait_for_killed_processes() {
   for pid in "$@"; do
     while [[ -e "/proc/${pid}/cwd" ]] && ((SECONDS < deadline)); do :; done
   done
-}
-
-# Suspends a process and its descendants, and prints their IDs. The descendants of a child script are skipped, because
-# that script stops them itself.
-freeze_process_tree() {
-  local pid="$1"
-  local child children=''
-  kill -STOP "${pid}" || return 0
-  printf '%s ' "${pid}"
-  if grep -qsx "${pid}" "${SCRATCH}"/child-script.*; then return 0; fi
-  read -r children <"/proc/${pid}/task/${pid}/children"
-  for child in ${children}; do freeze_process_tree "${child}"; done
 }
 
 # == prompts.sh
@@ -2000,8 +1392,6 @@ read_process_status() {
 } 2>/dev/null
 
 # == time.sh
-# Every wait has a time limit, which --wait-factor multiplies for a slow disk or network. Callers pass the normal number
-# of seconds, and the functions in this file multiply it by WAIT_FACTOR.
 
 # Prints the seconds since boot. Unlike the wall clock, they never jump.
 get_uptime() {
@@ -2020,9 +1410,8 @@ with_timeout() {
   tenths=$((10#${seconds/./} * ${WAIT_FACTOR:-1}))
   read -r started _ </proc/uptime
   timeout -k 3 "$((tenths / 10)).$((tenths % 10))" "${@:2}" <&0 &
-  # The exit trap does not stop a subshell's background jobs, so forward signals to the program here. Signal its whole
-  # process group, because older releases of uutils' timeout would leave the program running.
-  if ((BASHPID != $$)); then trap 'kill -- "$!" "-$!" 2>/dev/null || true; exit 130' INT TERM; fi
+  # The exit trap does not stop a subshell's background jobs, so forward signals to the program here.
+  if ((BASHPID != $$)); then trap stop_latest_job_and_exit INT TERM; fi
   wait "$!" || status=$?
   # Some versions of `timeout` report a timeout as 125 or 137. Those have other causes too, so check the elapsed time.
   if ((status == 125 || status == 137)); then
@@ -2088,47 +1477,6 @@ die_timed_out() {
 
 # == tools.sh
 
-# Puts the tools that ship in the bundle first in PATH, after verifying their checksums, and sets BUNDLED_TOOLS_DIR.
-use_bundled_tools() {
-  local architecture expected folder
-  if ((${#BUNDLED_TOOLS[@]} == 0)); then return; fi
-  architecture=$(uname -m)
-  architecture="${architecture/#x86_64/amd64}"
-  architecture="${architecture/#aarch64/arm64}"
-  expected=$(printf '%s\n' "${BUNDLED_TOOLS[@]}" | grep "  ${architecture}/") || expected=''
-
-  for folder in "${SELF%/*}"{,/..}; do
-    if [[ -z "${expected}" || ! -f "${folder}/SHA256SUMS" || ! -d "${folder}/tools/${architecture}" ]]; then
-      continue
-    fi
-    BUNDLED_TOOLS_DIR=$(realpath -- "${folder}/tools/${architecture}")
-    require_bundled_tool_checksums "${folder}/tools" "${architecture}" "${expected}"
-    PATH="${BUNDLED_TOOLS_DIR}:${PATH}"
-    debug "Using the bundled tools in ${BUNDLED_TOOLS_DIR}"
-    return
-  done
-  info "This copy of the bundle has no tools/${architecture}: using this host's tools"
-}
-
-# Verifies the checksums of the bundled tools. Skips the check if a parent script, such as recover.sh, has made it and
-# no tool has changed since. Hashing takes about a second, which would prolong the outage in each of phases 2 to 4.
-require_bundled_tool_checksums() {
-  local folder="$1" architecture="$2" expected="$3"
-  local files found
-  if files=$(get_file_attributes '%p %D %i %s %C@' "${BUNDLED_TOOLS_DIR}"/* 2>&1) \
-    && [[ "${PLAN_VERIFIED_TOOLS:-}" == "${expected} ${files}" ]]; then
-    return
-  fi
-  debug 'Verifying the bundled tools'
-  found=$(cd -- "${folder}" && get_output_allowing_failure '^1 .*(no such file|is a directory)' sha256sum -- "${architecture}"/*)
-  if [[ "${found}" != "${expected}" ]]; then
-    die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \
-      "copy the reviewed bundle again, or remove its tools/ to use this host's tools"
-  fi
-  require_executable_tools "${BUNDLED_TOOLS_DIR}"
-  export PLAN_VERIFIED_TOOLS="${expected} ${files}"
-}
-
 # Exits if this machine does not allow the bundled tools to be executed.
 require_executable_tools() {
   local directory="$1"
@@ -2180,6 +1528,711 @@ require_no_busybox() {
   fi
 }
 
+# ==== 2. Addresses ====================================================================================================
+# A host may come back at a different address from the one in the inventory. The variables that contain addresses are
+# rewritten when a script starts, so all other functions, and the dry run's list of changes, use the current address.
+#
+# Sets: FORMER_ADDRESS_OF, SAVED_ADDRESS_CHANGES
+# State in plan-recovery/, on disk or in etcd: addresses
+
+# == changes.sh
+
+# Prints the changes that this script may make, with current addresses and values filled in. Given '', prints every
+# change with the conditions under which it happens. Given a step's command, prints only that step's changes, for a dry
+# run. The conditions are then left out, because a dry run shows only the steps that would run.
+# Each row of CHANGES is FUNCTION|OPTION|CONDITIONS|CHANGE. A row with an OPTION is skipped unless that flag was given.
+show_planned_changes() {
+  local step_command="$1"
+  local row name flag conditions change
+  local -a printed=()
+  for row in "${CHANGES[@]}"; do
+    IFS='|' read -r name flag conditions change <<<"${row}"
+    if [[ -n "${flag}" && -z "${OPTIONS["${flag}"]:-}" ]]; then continue; fi
+    if ! is_listed "${name}" "${step_command:-${name}}"; then continue; fi
+    if [[ -z "${step_command}" ]]; then change+="${conditions}"; fi
+    if is_one_of "${change}" "${printed[@]}"; then continue; fi
+    printed+=("${change}")
+    if has_any_address_changed; then change=$(replace_former_addresses . <<<"${change}"); fi
+    change=$(fill_in_variables "${change}")
+    print_dry_run_detail "    ${change}"
+  done
+}
+
+# Replaces each %{NAME} and %{TABLE[key]} in a text with that variable's value, without running the text as shell code.
+# If a variable has no value yet, its name is printed instead.
+fill_in_variables() {
+  local filled="$1"
+  local pattern unread reference
+  for pattern in '%\{([A-Za-z_]+)\}(.*)' '%\{([A-Z_]+_OF\[[a-z0-9-]+\])\}(.*)'; do
+    unread="${filled}" filled=''
+    while [[ "${unread}" =~ ${pattern} ]]; do
+      reference="${BASH_REMATCH[1]}"
+      filled+="${unread%"${BASH_REMATCH[0]}"}${!reference:-\$${reference}}"
+      unread="${BASH_REMATCH[2]}"
+    done
+    filled+="${unread}"
+  done
+  printf '%s\n' "${filled}"
+}
+
+# == new-addresses.sh
+# A host has "moved" if its IP address differs from the inventory's. Each script begins by putting the new addresses
+# into its address variables. The rest of the script can then ignore moves.
+#
+# A script learns of moves from --address, --moved, the API's list of hosts, and the file plan-recovery/addresses.
+# Each script saves the known moves in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
+
+# Updates the address variables of hosts whose IP address has changed. Reads the file plan-recovery/addresses, and then
+# the options --moved and --address, which override it. The file comes from the first given data directory that has it.
+load_new_addresses() {
+  local directory host former address move
+  local moves="${OPTIONS[--moved]:-}"
+  declare -gA FORMER_ADDRESS_OF=()
+  for directory in "$@"; do
+    if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
+    while read -r host former address; do
+      # Apply a saved move only if the inventory still has the old address. Otherwise the bundle is newer than the move.
+      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then set_host_address "${host}" "${address}"; fi
+    done <"${directory}/plan-recovery/addresses"
+    break
+  done
+  # shellcheck disable=SC2034  # only the scripts that save address changes read it
+  SAVED_ADDRESS_CHANGES=$(if has_any_address_changed; then list_address_changes; fi)
+  if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
+  for move in ${moves//,/ }; do
+    require_valid_new_address "${move%%=*}" "${move#*=}"
+    set_host_address "${move%%=*}" "${move#*=}"
+  done
+}
+
+require_valid_new_address() {
+  local host="$1" address="$2"
+  local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
+  if [[ -z "${known}" ]]; then
+    die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
+  elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
+    die 64 "${address} is not an IP address that other hosts can reach" "to list the addresses of ${host}, run there: ip -o address"
+  elif ! is_ip_address "${known%% *}"; then
+    die 64 "the inventory has a host name for ${host} (${known%% *}), not an IP address" \
+      "make that name resolve to ${address}, and leave ${host} out of --address and --moved"
+  elif ! is_same_ip_version "${address}" "${known%% *}"; then
+    die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
+  fi
+  # Reject an address of another machine. Two hosts with the same old address run on one machine, so they may share the
+  # new address too.
+  machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
+  for other in "${!ADDRESSES_OF[@]}"; do
+    other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
+    if [[ "${other_machine}" != "${machine}" ]] && is_listed "${address}" "${other_machine} ${ADDRESSES_OF["${other}"]}"; then
+      die 78 "${address} is, or was, the address of ${other}" "give ${host} an address of its own"
+    fi
+  done
+}
+
+# Replaces a host's address in every variable that contains it, and remembers the former address. Variables that this
+# script does not define are skipped.
+set_host_address() {
+  local host="$1" address="$2"
+  local current="${ADDRESSES_OF["${host}"]%% *}" name
+  local -a names=()
+  for name in ADDRESSES_OF API_URL_OF CLIENT_URL_OF PEER_URL_OF; do
+    if declare -p "${name}" &>/dev/null; then names+=("${name}[${host}]"); fi
+  done
+  if [[ "${host}" == "${HOST:-}" ]]; then names+=(ADDRESS API_URL CLIENT_URL PEER_URL); fi
+  if [[ "${host}" == "${RECOVERY_HOST:-}" ]]; then names+=(RECOVERY_{API,ETCD,MANAGER}); fi
+  for name in "${names[@]}"; do
+    if [[ -n "${!name:-}" ]]; then printf -v "${name}" '%s' "${!name/"${current}"/${address}}"; fi
+  done
+  FORMER_ADDRESS_OF["${host}"]="${FORMER_ADDRESS_OF["${host}"]:-${current}}"
+  if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
+}
+
+# Saves the known address changes in plan-recovery/addresses, for later scripts.
+record_new_addresses() {
+  local moves
+  if ! has_any_address_changed && [[ -z "${SAVED_ADDRESS_CHANGES}" ]]; then return 0; fi
+  moves=$(list_address_changes)
+  if [[ "${moves}" != "${SAVED_ADDRESS_CHANGES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
+}
+
+has_any_address_changed() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
+
+# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host whose IP address differs from the one in the inventory.
+list_address_changes() {
+  local moved_host
+  for moved_host in "${!FORMER_ADDRESS_OF[@]}"; do
+    echo "${moved_host} ${FORMER_ADDRESS_OF["${moved_host}"]} ${ADDRESSES_OF["${moved_host}"]%% *}"
+  done | sort
+}
+
+# Replaces the former address of each moved host with its new address, in the lines that match a pattern. Reads standard
+# input, and prints all lines.
+replace_former_addresses() {
+  local line_pattern="$1"
+  local host former boundary program=''
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    former="${FORMER_ADDRESS_OF["${host}"]}" boundary='[^0-9A-Za-z.-]'
+    if [[ "${former}" == *:* ]]; then boundary='[^0-9A-Za-z.:]'; fi
+    program+="/${line_pattern}/s/(^|${boundary})${former//./\\.}(${boundary}|\$)/\\1${ADDRESSES_OF["${host}"]%% *}\\2/g;"
+  done
+  sed --sandbox -E "${program}"
+}
+
+# ==== 3. Cluster ======================================================================================================
+
+# == alarms.sh
+# etcd raises a CORRUPT alarm when its members have different data. The alarm has the faulty member's ID in decimal,
+# unless etcd cannot tell which member is faulty.
+
+# Succeeds if the output of "etcdctl alarm list" has a CORRUPT alarm that may be about the given member. If the member's
+# ID is unknown (empty), any CORRUPT alarm counts.
+may_member_be_corrupt() {
+  local member="$1" alarms="$2"
+  local alarm
+  while IFS= read -r alarm; do
+    if [[ "${alarm}" != *CORRUPT* ]]; then continue; fi
+    if [[ -z "${member}" || ! "${alarm}" =~ memberID:([1-9][0-9]*) || "${BASH_REMATCH[1]}" == "${member}" ]]; then
+      return 0
+    fi
+  done <<<"${alarms}"
+  return 1
+}
+
+# == etcd-client.sh
+
+# Runs etcdctl with the default timeout.
+etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
+
+# Runs etcdctl with a timeout in seconds. On failure, saves etcdctl's arguments and the calling line numbers in a file.
+# exit_after_failed_query uses that file to name the failed request.
+etcdctl_within() {
+  local seconds="$1"
+  local limit status=0
+  seconds=$(add_time_for_name_lookup "${seconds}") || return
+  limit="$((seconds * ${WAIT_FACTOR:-1}))s"
+  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${limit}" --command-timeout "${limit}" "${@:2}" || status=$?
+  if ((status != 0)) && [[ -n "${SCRATCH:-}" ]]; then
+    printf '%s\n' "${BASH_LINENO[*]}" "${*:2}" >"${SCRATCH}/failed-etcd-request"
+  fi
+  return "${status}"
+}
+
+# Adds 10 s to a timeout if etcdctl's endpoint is a host name. The name lookup counts towards etcdctl's timeout, and
+# takes 5 s for each dead name server.
+add_time_for_name_lookup() {
+  local seconds="$1"
+  if [[ "${ETCDCTL_ENDPOINTS:-}" =~ //[0-9.-]*[A-Za-z][^/:]*:[0-9]+$ ]]; then seconds=$((seconds + 10)); fi
+  echo "${seconds}"
+}
+
+# Prints ID, PEER_URL, `voter` or `learner`, and NAME for each etcd member. A member that has never started has no name,
+# and is listed as a learner. This parses etcdctl's text output rather than JSON, because jq rounds 64-bit IDs.
+get_etcd_members() {
+  etcdctl_timed member list \
+    | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
+}
+
+# Prints the names of etcd's voting members.
+get_voters() { get_etcd_members | awk '$3 == "voter" { print $4 }' | sort; }
+
+# Prints the prefix of all the Control Plane's etcd keys (its etcd_key_root), which is usually empty. To find the
+# prefix, this searches for the key that ends in /hosts/HOST.
+get_etcd_key_prefix() {
+  local suffix="/hosts/${HOST}"
+  local key
+  key=$(etcdctl_timed get --keys-only "${suffix}") || return
+  if [[ -z "${key}" ]]; then
+    key=$(etcdctl_timed get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
+  fi
+  printf '%s\n' "${key%"${suffix}"}"
+}
+
+# == etcd-server.sh
+
+# Prints the state of the temporary etcd: starting, ready, exited, or denied (it rejects the password).
+probe_temporary_etcd() {
+  local error
+  if [[ ! -d "/proc/${ETCD_PID}" ]]; then
+    echo exited
+  elif ! is_listening "${ETCDCTL_ENDPOINTS}"; then
+    echo starting
+  elif error=$(etcdctl_within "$((DEADLINE_ETCD / 3 + 1))" get plan-recovery 2>&1); then
+    echo ready
+  elif is_login_denied "${error}"; then
+    echo denied
+  else
+    debug "${error}"
+    return 1
+  fi
+}
+
+# Succeeds if an error from etcdctl means a wrong user or password. The text has to be matched, because etcdctl has no
+# separate exit status for that.
+is_login_denied() {
+  local error="$1"
+  [[ "${error}" == *'authentication failed'* ]]
+}
+
+# Prints the first fatal error in the log of the temporary etcd, if there is one.
+get_etcd_fatal_error() {
+  local log_file="$1"
+  jq -nRr 'first(inputs | select(test("^(panic|fatal error): ")),
+    (fromjson? | objects | select(.level | IN("panic", "fatal")) | "\(.msg): \(.error // "")"))' "${log_file}"
+}
+
+# ==== 4. Service ======================================================================================================
+# This machine's identity and credentials, and how its Control Plane is stopped and started. Each orchestrator has its
+# own version of these functions, and a script has only one, so later modules need not tell them apart.
+#
+# Sets: ETCDCTL_CACERT, ETCDCTL_CERT, ETCDCTL_KEY, ETCDCTL_USER
+
+# == credentials.sh
+
+# Exits unless the etcd credentials in a directory can be read. Exports the credentials for etcdctl. Unlike
+# require_own_etcd_credentials, this does not validate them, because check.sh or the previous phase has just done so.
+require_readable_etcd_credentials() {
+  local directory="$1"
+  if ! load_credentials "${directory}"; then
+    die 78 "${directory}/generated.config.json is missing or has no etcd credentials" 'run bash recover.sh'
+  fi
+}
+
+# Exports the etcd credentials from a data directory for etcdctl. The password goes into the environment, because any
+# user can read a command line.
+load_credentials() {
+  local directory="$1"
+  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
+  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
+  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
+  export ETCDCTL_USER=''
+  if [[ ! -r "${directory}/generated.config.json" ]]; then return 1; fi
+  ETCDCTL_USER=$(jq -Rsr 'fromjson? | objects | select(.etcd_username and .etcd_password)
+    | "\(.etcd_username):\(.etcd_password)"' "${directory}/generated.config.json") || abort
+  [[ -n "${ETCDCTL_USER}" ]]
+}
+
+# ==== 5. State ========================================================================================================
+
+# == phases.sh
+
+# Exits with status 0 if this phase is already done, or if the Control Plane has been started on the restored data.
+# Phases 2 and 3 modify etcd's files directly, so they must never run once the Control Plane has used those files.
+exit_if_phase_done() {
+  if has_started_restored_cluster; then exit_already_done; fi
+  exit_if_done
+}
+
+# == progress.sh
+# Works out how far a recovery has come on this host, from its record of finished steps.
+# Two facts count even if the record lacks them: the original data has been set aside, and the start guard is open. A
+# power cut can come between a change and its line in the record, and the record may have been deleted by accident.
+
+# Prints the state of the recovery in a directory. That is its stage (see get_recovery_stage), or one of these:
+#   quorum-intact   the recovery only replaces hosts of a cluster that has kept its quorum, so nothing was restored
+#   superseded      a later recovery has begun
+#   rolling-back    a rollback has begun
+#   rolled-back     the rollback has finished
+get_recovery_state() {
+  local RUN_DIR="$1"
+  local -A RECORDED
+  load_step_record || return
+  if [[ -n "${RECORDED['quorum-intact']:-}" ]]; then
+    echo quorum-intact
+  elif [[ -n "${RECORDED[superseded]:-}" ]]; then
+    echo superseded
+  elif [[ -n "${RECORDED[undo]:-}" || "${RUN_DIR##*/}" == *.undone* ]]; then
+    echo rolled-back
+  elif [[ -e "${RUN_DIR}/undone" ]]; then
+    echo rolling-back
+  else
+    get_recovery_stage "${RUN_DIR}"
+  fi
+}
+
+# Prints the furthest stage that the recovery in a directory has reached, even if it was rolled back or superseded.
+#   on the recovery host   none, begun, restored, started (the restored cluster may have accepted writes), finished
+#   on any other host      none, begun, cleared (the host has set its old etcd data aside), rejoined
+get_recovery_stage() {
+  local RUN_DIR="$1"
+  local -A RECORDED
+  load_step_record || return
+  if [[ -n "${RECORDED[verify]:-}" ]]; then
+    echo finished
+  elif [[ -n "${RECORDED[started]:-}${RECORDED[start]:-}" ]] || has_allowed_restored_etcd_start "${RUN_DIR}"; then
+    echo started
+  elif [[ -n "${RECORDED[reattach]:-}${RECORDED[join]:-}" ]] \
+    || [[ -n "${RECORDED['client-clear']:-}${RECORDED['client-restart']:-}" ]]; then
+    echo rejoined
+  elif [[ -n "${RECORDED[cleared]:-}" ]]; then
+    echo cleared
+  elif [[ -n "${RECORDED[restore]:-}${RECORDED[rewrite]:-}" || -e "${RUN_DIR}/before/etcd" ]]; then
+    echo restored
+  elif [[ -n "${RECORDED[prepare]:-}" ]] || has_any_file "${RUN_DIR}"/{id,before}; then
+    echo begun
+  else
+    echo none
+  fi
+}
+
+# Succeeds if this is the recovery host, and phase 4 has allowed its Control Plane to start. Two things must exist:
+#   joined/RECOVERY_ID   the directory that the start guard requires. Phase 4 creates it, but so does a rejoining host
+#   source               a file that only the recovery host has
+has_allowed_restored_etcd_start() {
+  local directory="$1"
+  [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
+}
+
+# Prints the directory of the latest recovery under plan-recovery/, whichever bundle began it, or nothing. Recoveries
+# are compared by modification time, because their numbers restart at 1 on a rebuilt recovery host.
+get_current_recovery_dir() {
+  local parent="$1"
+  local RUN_DIR current=''
+  local -A RECORDED
+  for RUN_DIR in "${parent}"/*-[0-9]*; do # avoids snapshots/, which may be a network mount that hangs
+    if [[ ! -e "${RUN_DIR}/id" ]]; then continue; fi
+    load_step_record || return
+    if [[ -n "${RECORDED[superseded]:-}" ]]; then continue; fi
+    if [[ -z "${current}" || "${RUN_DIR}/id" -nt "${current}/id" ]]; then current="${RUN_DIR}"; fi
+  done
+  printf '%s\n' "${current}"
+}
+
+# Succeeds if the recovery in RUN_DIR is in one of these states.
+is_recovery_in_state() {
+  local state
+  state=$(get_recovery_state "${RUN_DIR}") || abort
+  is_one_of "${state}" "$@"
+}
+
+# Succeeds if the recovery in RUN_DIR cannot be continued: it was rolled back or superseded, or restored nothing.
+is_recovery_abandoned() { is_recovery_in_state rolling-back rolled-back superseded quorum-intact; }
+
+# Succeeds if the furthest stage that the current recovery has reached, such as `restored`, is one of the arguments.
+has_recovery_stage() {
+  local stage
+  stage=$(get_recovery_stage "${RUN_DIR}") || abort
+  is_one_of "${stage}" "$@"
+}
+
+has_started_restored_cluster() { has_recovery_stage started finished; }
+
+# == restore-plan.sh
+# The restore plan lists everything that phases 1 to 4 will do. check.sh writes it, and phase 1 stores it in RUN_DIR.
+
+# Exits unless the restore plan is intact, and was made for this host with this bundle. Reads that plan into RESTORE.
+load_restore_plan() {
+  local file="$1" fix="$2"
+  local fields checksum name value
+  declare -gA RESTORE=()
+  if [[ ! -f "${file}" ]]; then die 78 "the restore plan ${file} does not exist" "${fix}"; fi
+  fields=$(get_output_allowing_failure '^[25] .*(jq: error|parse error)' jq_read_restore_plan -nrcS "${file}")
+  checksum=$(sha256sum <<<"${fields%%$'\n'*}")
+  while read -r name value; do RESTORE["${name:-none}"]="${value}"; done <<<"${fields#*$'\n'}"
+  if [[ "${RESTORE[format]:-} ${RESTORE[checksum]:-}" != "restore-plan/1 ${checksum%% *}" ]]; then
+    die 78 "${file} is damaged, has been edited, or is not a restore plan" "${fix}"
+  elif [[ "${RESTORE[recoveryHost]}" != "${HOST}" ]]; then
+    die 78 "${file} is a restore plan for ${RESTORE[recoveryHost]}, not ${HOST}" "${fix}"
+  elif [[ "${RESTORE[bundle]}" != "${PLAN}" ]]; then
+    die 78 "${file} was made with another bundle" "use that bundle, or ${fix}"
+  fi
+}
+
+# Succeeds if the restore plan includes the given step.
+is_planned() {
+  local step="$1"
+  is_listed "${step}" "${RESTORE[steps]}"
+}
+
+# Succeeds if this recovery restores a backup, rather than this host's own etcd data.
+is_restored_from_backup() { [[ "$(<"${RUN_DIR}/source")" != "${DATA_DIR}/etcd" ]]; }
+
+# == run-directory.sh
+
+# Succeeds if the named file exists in RUN_DIR. To learn how far a recovery has come, use get_recovery_state instead.
+has_recovery_file() {
+  local name="$1"
+  [[ -e "${RUN_DIR}/${name}" ]]
+}
+
+# Tells the operator that this script has nothing left to do, and exits with status 0.
+exit_already_done() {
+  if [[ -n "${PLAN_SCRATCH:-}" ]]; then exit 0; fi # the calling phase prints the message
+  if is_run_by_recover_sh; then info 'Already done'; else info "Already done. Next: ${NEXT}"; fi
+  exit 0
+}
+
+# Exits successfully if this script has already finished for its target host, in the current recovery.
+exit_if_done() {
+  if has_recorded_step "${JOB}${TARGET:+-${TARGET}}"; then exit_already_done; fi
+}
+
+# Succeeds if this bundle may continue the recovery with the given ID. The recovery must have begun on RECOVERY_HOST,
+# with this bundle or with one that differs only in its timeouts. Such bundles have different IDs (PLAN), so they are
+# recognized by PLAN_FAMILY: a digest that ignores timeouts, and is part of every new recovery ID.
+is_recovery_of_this_bundle() {
+  local recovery_id="$1"
+  [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ ]] \
+    || [[ "${recovery_id}" =~ ^"${CLUSTER}-${RECOVERY_HOST}"-[0-9a-f]+-[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
+}
+
+# Lets a bundle that was recompiled with other timeouts continue the current recovery. Sets PLAN, this bundle's ID, to
+# the ID of the bundle that began the recovery, because the recovery's directory is named after that ID.
+use_bundle_id_of_current_recovery() {
+  local directory
+  directory=$(get_current_recovery_dir plan-recovery)
+  if [[ "${directory}" =~ -[0-9]+$ ]] && is_recovery_of_this_bundle "$(<"${directory}/id")"; then
+    directory="${directory##*/}"
+    PLAN="${directory%-*}"
+  fi
+}
+
+# Sets RUN_DIR to this bundle's highest-numbered recovery directory, plan-recovery/PLAN-N. If none exists, N is 1.
+select_latest_recovery_dir() {
+  local directory latest=1
+  use_bundle_id_of_current_recovery
+  for directory in "plan-recovery/${PLAN}"-*; do
+    if [[ "${directory#"plan-recovery/${PLAN}-"}" =~ ^[1-9][0-9]*$ ]] && ((BASH_REMATCH[0] > latest)); then
+      latest="${BASH_REMATCH[0]}"
+    fi
+  done
+  RUN_DIR="plan-recovery/${PLAN}-${latest}"
+}
+
+# Sets RUN_DIR to the directory of this host's most recent recovery. If another bundle began that recovery, or if there
+# is none, uses the highest-numbered recovery directory of this bundle instead.
+select_current_recovery_dir() {
+  use_bundle_id_of_current_recovery
+  RUN_DIR=$(get_current_recovery_dir plan-recovery)
+  if [[ "${RUN_DIR}" != "plan-recovery/${PLAN}"-* ]]; then select_latest_recovery_dir; fi
+}
+
+# == set-aside.sh
+
+is_original_etcd_moved_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
+
+# Prints the current path of the original etcd directory, which this recovery may already have moved aside.
+get_original_data_dir() {
+  if is_original_etcd_moved_aside; then echo "${RUN_DIR}/before/etcd"; else echo etcd; fi
+}
+
+# == steps.sh
+# The record of finished steps: the file `steps` in a recovery's directory. It lets an interrupted script continue.
+# Each line is `STEP TIME [RESULT]`, or `STEP forgotten` if the step has to run again. A later line replaces an earlier
+# one. A script that finishes is recorded under the name of its job, such as `restore`.
+
+# Adds a step to the record, with an optional result.
+record_step() {
+  local name="$1" result="${2:-}"
+  local now
+  now=$(date +%s)
+  run append_line "${RUN_DIR}/steps" "${name} ${now}${result:+ ${result}}"
+}
+
+# Adds a step to the record, unless it is there already.
+record_step_once() {
+  local name="$1"
+  if ! has_recorded_step "${name}"; then record_step "${name}"; fi
+}
+
+# Succeeds if the record has the given step.
+has_recorded_step() {
+  local name="$1"
+  local -A RECORDED
+  load_step_record || abort
+  [[ -n "${RECORDED["${name}"]:-}" ]]
+}
+
+# Reads the record in RUN_DIR into RECORDED, which maps each step to `TIME [RESULT]`. The caller declares that array.
+load_step_record() {
+  local name='' entry
+  RECORDED=()
+  load_steps_of_earlier_release || return
+  if [[ ! -e "${RUN_DIR}/steps" ]]; then return 0; fi
+  # bash takes a read error for the end of the file, so cat has to tell the two apart.
+  if ! read -r _ 2>/dev/null <"${RUN_DIR}/steps"; then cat -- "${RUN_DIR}/steps" >/dev/null || return; fi
+  while read -r name entry || [[ -n "${name}" ]]; do
+    case "${entry}" in
+      '') ;; # a power cut has torn this line
+      [0-9]*) RECORDED["${name}"]="${entry}" ;;
+      *) RECORDED["${name}"]='' ;;
+    esac
+  done <"${RUN_DIR}/steps"
+}
+
+# Earlier releases left one file for each step, such as 05-remove-host-2-on-host-1.sh.done. Adds those steps to RECORDED.
+load_steps_of_earlier_release() {
+  local file name
+  local -A new_name_of=([clear]='client-clear' [restart]='client-restart' ['start-clients']='clients'
+    [returned]='reattach' [closed]='verify')
+  for file in "${RUN_DIR}"/{*.sh.done,started,cleared,joining,returned,closed,superseded,quorum-intact} \
+    "${RUN_DIR}"/{new-machine,new-node,deploying,from-backup}; do
+    if [[ ! -e "${file}" ]]; then continue; fi
+    name="${file##*/}"
+    if [[ "${name}" =~ ^([0-9]+-)?(.+)-on-"${HOST:-}"\.sh\.done$ ]]; then name="${BASH_REMATCH[2]}"; fi
+    RECORDED["${new_name_of["${name}"]:-${name}}"]=$(get_modification_time "${file}") || return
+  done
+}
+
+# == read-restore-plan.jq
+
+# Converts a restore plan into lines for bash. Line 1 is the plan without its checksum, so that the caller
+# can recompute the checksum. Each further line is NAME VALUE, for a field that the phases use.
+jq_read_restore_plan() {
+  jq '
+    [inputs] | select(length == 1)[0]
+    | del(.checksum), ({checksum, format, steps, fence, survivors} + .promotion + .facts.options
+      + (.facts | {recoveryHost: .host, bundle, recovery, boot, uptime, addresses, fileRevision: .data.fileRevision})
+      + {decisions: [.facts.decisions | to_entries[] | "\(.key)=\(.value)"]}
+      + (.facts.backup | {backupFile: .file, backupRevision: .revision, backupMember: .member})
+      + (.facts.orchestrator | del(.settings))
+      + (.facts.servers | map({"server:\(.id)": [.state, .revision // "unknown"]}) | add)
+      | to_entries[] | select(.value) | "\(.key) \([.value] | flatten | map(tostring) | join(" "))")' "$@"
+}
+
+# ==== 6. Quorum =======================================================================================================
+
+# == stale-plan.sh
+
+# Runs when a phase exits. If check.sh has seen the old cluster with a leader, saves that evidence of a network partition
+# with the revision of this host's etcd data. The operator may power that leader off, and no later probe would see it.
+# A dry run saves it only if its restore plan may be applied later: with --save-plan, or under an interactive recover.sh.
+record_old_cluster_leader() {
+  local revision=''
+  if [[ -e "${SCRATCH}/leader-seen" ]]; then revision=$(<"${SCRATCH}/leader-seen"); fi
+  if [[ -z "${revision}" ]]; then return 0; fi
+  if is_dry_run && [[ -z "${OPTIONS['--save-plan']:-}" ]] && ! can_prompt_operator; then return 0; fi
+  run mkdir -p -- plan-recovery
+  run write_file plan-recovery/leader-seen <<<"${revision}"
+}
+
+# ==== 10. Databases ===================================================================================================
+
+# == records.sh
+
+# Prints the output of an etcdctl query, or exits.
+read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
+
+die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD:-}}" 'run this script again in a minute'; }
+
+# Prints the databases' state in etcd as one JSON object (see jq_decode_records), or exits. It has the recovery's keys,
+# Patroni's keys and the Control Plane's instances, all at one revision. Arguments are further key prefixes to read.
+# The first attempt assumes that the Control Plane's keys begin with KEY_ROOT, which is usually empty. Their real prefix
+# is looked up only if that attempt fails, because the lookup costs another etcd login.
+# shellcheck disable=SC2120  # most callers need no further prefix
+read_etcd_database_state() {
+  local records root
+  if ! records=$(read_etcd_state_under_key_root "${KEY_ROOT:-}" "$@" 2>/dev/null); then
+    root=$(retry_once get_etcd_key_prefix) || die_etcd_unreadable
+    records=$(read_etcd_state_under_key_root "${root}" "$@") || die_etcd_unreadable
+  fi
+  printf '%s\n' "${records}"
+}
+
+get_nodes_with_replicas() { read_etcd_database_state | jq_list_replicated_nodes -c; }
+
+# == decode-records.jq
+
+# Turns the raw etcd keys that read_etcd_database_state has fetched into one JSON object. The object has Patroni's keys,
+# the instances, and a field for each folder of keys below plan-recovery/.
+# The first input is etcd's response. Each further input maps a gzipped value in that response to its contents.
+# Prints nothing if $root is not the Control Plane's key prefix.
+jq_decode_records() {
+  jq '
+    [input.responses[].Response[].kvs[]?] as $entries | ([inputs] | add) as $contents
+    | $entries | map({key: (.key | @base64d), value: (.value // "" | $contents[.] // (@base64d | (fromjson? // .)))})
+    | def below($prefix): map(select(.key | startswith($prefix)) | .key |= ltrimstr($prefix)) | from_entries;
+      select(below("\($root)/hosts/") != {})
+    | {recovery: (from_entries["plan-recovery"] // ""), incident: (from_entries["plan-recovery/incident"] // ""),
+      patroni: below("/patroni/"), resources: below("\($root)/resource_state/"),
+      instances: [below("\($root)/instances/")[] | {id: .instance_id, host: .host_id, database: .database_id,
+        scope: "\(.database_id):\(.node_name)", created_at}]}
+      + ([("accepted baselines cleared holds losses promotions quarantine removed repairs restore retired schemas",
+          "set-up timelines verdicts warnings" | . / " ")[]
+        as $folder | {($folder): below("plan-recovery/\($folder)/")}] | add)
+    # Keep a quarantine only if the `created_at` saved with it matches the instance'\''s. An instance that was
+    # removed and added again has the same id, but must not inherit the old quarantine.
+    | .quarantine as $records | .quarantine = [.instances[] | ($records[.id] | values) as $record
+      | select($record.created_at == .created_at) | . + $record]' "$@"
+}
+
+# == list-replicated-nodes.jq
+
+# Reads the etcd keys that read_etcd_database_state prints. Prints an object for each database node that has replicas,
+# or whose promotion is blocked by a hold. Its fields include:
+#   leader        the name in Patroni's leader key, or null
+#   timeline      the highest timeline that Patroni knows of
+#   position      the last WAL position that a primary published
+#   synchronous   with synchronous_mode, the instances that are sure to have every acknowledged commit. If a
+#                 commit needs only some of the standbys (quorum mode), only the primary is sure to have it
+#   instances     the node's instances. `is_registered` means that an instance has a Patroni member key, and so could
+#                 become the leader. `quarantine` is the record of its quarantine, or null. `is_given_up` means that
+#                 its host has left the cluster before the database could drop it
+jq_list_replicated_nodes() {
+  jq '
+    . as {$instances, $holds, $quarantine, $removed, patroni: $keys}
+    | [$keys | to_entries[] | (.key / "/") as [$scope, $kind, $id] | select($kind == "members")
+      | {$scope, $id, timeline: .value.timeline?}] as $members
+    | [($instances, $members | group_by(.scope)[] | select(length > 1)[0].scope),
+      ($keys | to_entries[] | select(.value == "plan-recovery-hold").key | rtrimstr("/leader"))] | unique[] as $scope
+    | ($members | map(select(.scope == $scope))) as $registered
+    | $keys["\($scope)/config"] as $config | ($config.synchronous_mode | tostring | ascii_downcase) as $mode
+    | {$scope, database: ($scope / ":")[0], leader: $keys["\($scope)/leader"],
+      timeline: ([1, $registered[].timeline, ($keys["\($scope)/history"] | .[]?[0] + 1)] | max),
+      position: ($keys["\($scope)/status"].optime? // null),
+      is_paused: ($config.pause == true), fenced: ($holds[$scope].fenced // []), was_paused: $holds[$scope].was_paused,
+      is_strictly_synchronous: ($config | .synchronous_mode and .synchronous_mode_strict),
+      synchronous: ($keys["\($scope)/sync"] | if $mode | IN("null", "false", "off") then null
+        elif $mode == "quorum" and .quorum != 0 then [.leader] else [.leader] + (.sync_standby // "") / "," end),
+      instances: [$instances[] | select(.scope == $scope) | .is_registered = IN(.id; $registered[].id)
+        | .is_given_up = IN(.host; $removed[($scope / ":")[0]].lost_hosts[]?)
+        | .id as $id | .quarantine = [$quarantine[]? | select(.id == $id)][0]]}' "$@"
+}
+
+# ==== 12. Promotion ===================================================================================================
+
+# == promotion-hold.sh
+
+# Saves each node's primary at the time of the restore, so that a rollback can tell whether the primary has changed. A
+# backup may be out of date, so after a restore from a backup the primaries are saved as unknown.
+record_restored_leaders() {
+  local nodes
+  if is_restored_from_backup; then nodes=$(jq -c '.leader = null'); else nodes=$(cat); fi
+  run write_file "${RUN_DIR}/nodes" <<<"${nodes}"
+}
+
+# Records in a local file that a node is held, so that triage.sh and watch.sh can report the hold even without etcd.
+write_promotion_hold_file() {
+  local scope="$1"
+  run mkdir -p -- plan-recovery/holds
+  run touch -- "plan-recovery/holds/${scope}"
+}
+
+# == quarantine.sh
+
+# Prints the roles of an etcd user, or nothing if the user does not exist. etcdctl fails in the same way for a missing
+# user and for an etcd that does not answer, so the list of users is read to tell the two apart.
+get_etcd_roles() {
+  local user="$1"
+  local entry users
+  if ! entry=$(etcdctl_timed user get -w json "${user}" 2>/dev/null); then
+    users=$(read_etcd user list)
+    if ! is_listed "${user}" "${users}"; then return 0; fi
+    entry=$(read_etcd user get -w json "${user}")
+  fi
+  jq -r '.roles[]?' <<<"${entry}"
+}
+
+# == record-hold.jq
+
+# Reads a database node, and builds the record of its hold. $hosts lists the hosts that may count as fenced.
+jq_record_hold() {
+  jq '
+    ($hosts / ",") as $hosts
+    | if .is_paused or .was_paused then {fenced: [], was_paused: true}
+      elif .leader == "plan-recovery-hold" then {fenced: (.fenced - (.fenced - $hosts))}
+      else {fenced: $hosts} end' "$@"
+}
+
 # ---- runtime: the same in every script that can make a change
 
 main() {
@@ -2207,10 +2260,9 @@ main() {
 # Prints a step's title and calls the step's function. A dry run does not call the function, but lists the changes that
 # it may make. If the title has further lines with details, a dry run prints those lines instead of the changes.
 step() {
-  local title line
+  local title line action=("${@:2}")
   local -a plan
   { IFS= read -r title && mapfile -t plan; } <<<"$1"
-  shift
   print_review_section_title # the previous step may have run a script that printed another title
   record_event step title="${title}"
   # Hide a leading step number such as 2.3, because the operator could mistake it for the number in a script's name. The
@@ -2219,12 +2271,12 @@ step() {
   if is_dry_run; then
     print_dry_run_detail "  ${title}"
     for line in "${plan[@]}"; do print_dry_run_detail "    ${line}"; done
-    if ((${#plan[@]} == 0)); then show_planned_changes "$*"; fi
+    if ((${#plan[@]} == 0)); then show_planned_changes "${action[*]}"; fi
   else
     if is_screen_quiet; then notify_heartbeat "step ${title}"; else print_line "${title}"; fi
     for line in "${plan[@]}"; do narrate "  ${line}"; done
     CURRENT_STEP="${title}"
-    "$@"
+    "${action[@]}"
   fi
 }
 
@@ -2275,12 +2327,16 @@ list_effects_to_confirm() {
   fi
 }
 
+# Creates the data directory of a new machine.
+# Trusted: the directory is empty.
+create_data_dir() { mkdir -p -- "${DATA_DIR}"; }
+
 # Moves the log from memory to the data directory. Nothing is written to disk until the preflight checks have passed.
 move_log_to_disk() {
   local given_options="$1"
   local queue="${EVENT_QUEUE}" login=''
   if [[ ! -d "${DATA_DIR}" ]]; then
-    mkdir -p -- "${DATA_DIR}"
+    create_data_dir
     lock_and_enter_data_dir
   fi
   mkdir -p -- plan-recovery
@@ -2368,6 +2424,7 @@ report_interrupt() {
 }
 
 # Runs on every exit. Stops this script's background jobs, and deletes its temporary files, which may contain secrets.
+# Trusted: the hooks that it runs by name are functions of this script, and are checked like all others.
 clean_up() {
   local status="$1"
   local hook

@@ -27,10 +27,9 @@ awk '/\r$/ { exit } /^main "\$@"$/ { whole = 1 } END { exit !whole }' "$0" || # 
 # Contents. Search for a heading to go there.
 #   ---- values       the values from the inventory. Everything below them is the same on every host
 #   ---- main         the list of preflight checks, and the list of steps. Start here
-#   #### Steps        every change on the usual path, in the order of the steps
-#   #### Checks       what the usual path reads and requires. A review of that path can stop here
-#   #### Rarer paths  what only an unusual incident or a failure reaches
-#   #### Helpers      messages, options, waits and files, which all scripts share
+#   #### Core         the changes, guards and rules of the usual path, in the order in which they run
+#   #### Rarer core   the same for an unusual incident or a failure. A review can stop here
+#   #### Read-only    observing, waiting and printing. plan compile has checked that it changes nothing
 #   ---- runtime      the dry run, the lock, the log and error handling, which the scripts share
 #
 # Changes, by step. Paths are relative to /data/pgedge/control-plane. Addresses are those of the inventory.
@@ -383,75 +382,90 @@ start_and_rejoin_etcd() {
 
 # ---- functions
 
-# #### Steps ###########################################################################################################
+# #### Core ############################################################################################################
 
-# ==== 2. Addresses ====================================================================================================
-# A host may come back at a different address from the one in the inventory. The variables that contain addresses are
-# rewritten when a script starts, so all other functions, and the dry run's list of changes, use the current address.
+# ==== 4. Service ======================================================================================================
+# This machine's identity and credentials, and how its Control Plane is stopped and started. Each orchestrator has its
+# own version of these functions, and a script has only one, so later modules need not tell them apart.
 #
-# Sets: FORMER_ADDRESS_OF, SAVED_ADDRESS_CHANGES
-# State in plan-recovery/, on disk or in etcd: addresses
+# Sets: DOCKER_INFO, ETCDCTL_CACERT, ETCDCTL_CERT, ETCDCTL_KEY, ETCDCTL_USER, PLAN, PREPARE_SCRIPT, RECOVERY_API,
+#   RECOVERY_ETCD, RECOVERY_HOST, RECOVERY_MANAGER, REJOIN_ADVICE
+# State in plan-recovery/, on disk or in etcd: joined, machine-id
 
-# == changes.sh
+# == machine.sh
 
-# Prints the changes that this script may make, with current addresses and values filled in. Given '', prints every
-# change with the conditions under which it happens. Given a step's command, prints only that step's changes, for a dry
-# run. The conditions are then left out, because a dry run shows only the steps that would run.
-# Each row of CHANGES is FUNCTION|OPTION|CONDITIONS|CHANGE. A row with an OPTION is skipped unless that flag was given.
-show_planned_changes() {
-  local step_command="$1"
-  local row name flag conditions change
-  local -a printed=()
-  for row in "${CHANGES[@]}"; do
-    IFS='|' read -r name flag conditions change <<<"${row}"
-    if [[ -n "${flag}" && -z "${OPTIONS["${flag}"]:-}" ]]; then continue; fi
-    if ! is_listed "${name}" "${step_command:-${name}}"; then continue; fi
-    if [[ -z "${step_command}" ]]; then change+="${conditions}"; fi
-    if is_one_of "${change}" "${printed[@]}"; then continue; fi
-    printed+=("${change}")
-    if has_any_address_changed; then change=$(replace_former_addresses . <<<"${change}"); fi
-    change=$(fill_in_variables "${change}")
-    print_dry_run_detail "    ${change}"
-  done
+# Exits unless this machine is the host that the script is meant for, and has the tools that every script needs.
+require_expected_host_and_tools() {
+  require_commands jq curl openssl getent ip
+  require_base_tools
+  require_orchestrator_installed
+  require_host_address
+  require_machine_id
 }
 
-# Replaces each %{NAME} and %{TABLE[key]} in a text with that variable's value, without running the text as shell code.
-# If a variable has no value yet, its name is printed instead.
-fill_in_variables() {
-  local filled="$1"
-  local pattern unread reference
-  for pattern in '%\{([A-Za-z_]+)\}(.*)' '%\{([A-Z_]+_OF\[[a-z0-9-]+\])\}(.*)'; do
-    unread="${filled}" filled=''
-    while [[ "${unread}" =~ ${pattern} ]]; do
-      reference="${BASH_REMATCH[1]}"
-      filled+="${unread%"${BASH_REMATCH[0]}"}${!reference:-\$${reference}}"
-      unread="${BASH_REMATCH[2]}"
-    done
-    filled+="${unread}"
-  done
-  printf '%s\n' "${filled}"
+# Exits if this machine does not have the inventory's address for HOST, either on an interface or through NAT.
+require_host_address() {
+  local translation
+  if has_interface_with_address "${ADDRESS}"; then return; fi
+  if ! is_own_address "${ADDRESS}"; then
+    translation=$(print_nat_advice "${ADDRESS}")
+    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
+      "run this script on ${HOST}; if its address has changed, add --address with one of this machine's addresses (ip -o address). ${translation}"
+  fi
+  require_hairpin_nat
 }
 
-# == new-addresses.sh
-# A host has "moved" if its IP address differs from the inventory's. Each script begins by putting the new addresses
-# into its address variables. The rest of the script can then ignore moves.
+# Exits if /etc/machine-id differs from the inventory's ID for this host. A replacement machine passes in two cases: it
+# has no etcd credentials yet, or record_machine_id has saved its ID.
+require_machine_id() {
+  local actual='missing' recorded='none'
+  if [[ -z "${MACHINE_ID}" ]] || ! has_generated_config .; then return; fi
+  if [[ -r /etc/machine-id ]]; then actual=$(</etc/machine-id); fi
+  if [[ -r plan-recovery/machine-id ]]; then recorded=$(<plan-recovery/machine-id); fi
+  if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
+    die 78 "this machine's ID is ${actual}, but the inventory has ${MACHINE_ID} for ${HOST}" \
+      "run this script on ${HOST}; if this machine replaces ${HOST}, run: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
+  fi
+}
+
+# ==== 1. Base =========================================================================================================
+# Messages, options, waits, tools and files. Nothing here knows about a cluster.
+# An error says what failed and what to do next. Every wait has a limit. Data is renamed, never deleted.
 #
-# A script learns of moves from --address, --moved, the API's list of hosts, and the file plan-recovery/addresses.
-# Each script saves the known moves in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
+# Sets: BUNDLED_TOOLS_DIR, EXIT_HOOKS, HEARTBEAT_PID, IRREVERSIBLE, LAST_STATE, OPTIONS, PATH, PLAN_HEARTBEAT_FD,
+#   PLAN_TERMINAL_RELAY, PLAN_VERIFIED_TOOLS, WAIT_FACTOR
 
-has_any_address_changed() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
+# == time.sh
+# Every wait has a time limit, which --wait-factor multiplies for a slow disk or network. Callers pass the normal number
+# of seconds, and the functions in this file multiply it by WAIT_FACTOR.
 
-# Replaces the former address of each moved host with its new address, in the lines that match a pattern. Reads standard
-# input, and prints all lines.
-replace_former_addresses() {
-  local line_pattern="$1"
-  local host former boundary program=''
-  for host in "${!FORMER_ADDRESS_OF[@]}"; do
-    former="${FORMER_ADDRESS_OF["${host}"]}" boundary='[^0-9A-Za-z.-]'
-    if [[ "${former}" == *:* ]]; then boundary='[^0-9A-Za-z.:]'; fi
-    program+="/${line_pattern}/s/(^|${boundary})${former//./\\.}(${boundary}|\$)/\\1${ADDRESSES_OF["${host}"]%% *}\\2/g;"
-  done
-  sed -E "${program}"
+# Terminates the latest job's whole process group, because older releases of uutils' timeout leave their program running.
+# Trusted: it signals only processes that this script has started.
+stop_latest_job_and_exit() {
+  kill -- "$!" "-$!" 2>/dev/null || true
+  exit 130
+}
+
+# ==== 4. Service ======================================================================================================
+
+# == credentials.sh
+
+# Exits unless the etcd credentials in the data directory, or in an extracted backup, are this host's own. Exports the
+# credentials for etcdctl.
+require_own_etcd_credentials() {
+  local directory="$1" fix="$2"
+  local damage
+  damage=$(describe_damaged_credentials "${directory}")
+  if [[ -n "${damage}" ]]; then
+    require_intact_ca_certificate "${directory}"
+    die 78 "${damage}" "${fix}"
+  elif ! load_credentials "${directory}"; then
+    die 78 "${directory}/generated.config.json is missing or has no etcd credentials" "${fix}"
+  fi
+  if [[ "${ETCDCTL_USER%%:*}" != "host-${HOST}" ]]; then
+    die 78 "${directory} belongs to etcd user ${ETCDCTL_USER%%:*}, not host-${HOST}" \
+      "run this script on ${HOST}, with its own data directory"
+  fi
 }
 
 # ==== 5. State ========================================================================================================
@@ -465,132 +479,221 @@ replace_former_addresses() {
 # == run-directory.sh
 # Each recovery has a directory on each host, RUN_DIR. These functions choose it and create it.
 
-has_finished_phase_4() { has_recorded_step start; }
-
-# Creates RUN_DIR for the recovery RECOVERY_ID, unless it already belongs to that recovery. Marks all earlier recoveries
-# on this host as superseded, so that they can no longer be resumed or rolled back.
-create_recovery_dir() {
-  local directory suffix
-  if is_recovery_dir_current; then return; fi
-  if has_recovery_file id; then
-    suffix=$(openssl rand -hex 4)
-    run mv -T -- "${RUN_DIR}" "${RUN_DIR}.earlier.${suffix}"
+# Exits unless any rollback that was begun on this host has finished.
+require_no_partial_rollback() {
+  if is_recovery_in_state rolling-back; then
+    die 78 'a rollback was interrupted on this host' 'finish it: run rollback.sh again'
   fi
-  for directory in plan-recovery/*-*; do # avoids snapshots/, which may be a network mount that hangs
-    if [[ "${directory}" != "${RUN_DIR}" && (-e "${directory}/id" || -d "${directory}/before") ]]; then
-      RUN_DIR="${directory}" record_step_once superseded
+}
+
+# Exits unless etcd answers, accepts this host's certificate and password, and was restored with this bundle. Sets
+# RECOVERY_ID and RUN_DIR from the ID that phase 4 has written to etcd.
+require_restored_cluster() {
+  local bundle finish="finish phases 1 to 4 first: on ${RECOVERY_HOST}, run bash recover.sh"
+  export ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}"
+  if ! is_listening "${RECOVERY_ETCD}"; then die 75 "etcd at ${RECOVERY_ETCD} does not answer" "${finish}"; fi
+  if ! { RECOVERY_ID=$(get_recovery_id_from_etcd); } 2>"${SCRATCH}/error"; then
+    require_no_login_or_tls_error "$(<"${SCRATCH}/error")"
+    die 75 "etcd at ${RECOVERY_ETCD} does not answer" "run this script again in a minute, or ${finish}"
+  fi
+  if is_recovery_of_other_bundle "${RECOVERY_ID}"; then
+    bundle=$(describe_bundle_of_recovery "${RECOVERY_ID}")
+    finish="to continue its latest recovery, use ${bundle}. For a new recovery, ${finish}"
+  fi
+  if ! is_recovery_of_this_bundle "${RECOVERY_ID}"; then
+    die 78 "the cluster at ${RECOVERY_ETCD} was not restored with this bundle" \
+      "${finish}. If another server is the recovery host, run recover.sh there. If quorum was never lost, just start the hosts that are down"
+  fi
+  RUN_DIR="plan-recovery/${RECOVERY_ID%.*}"
+  require_matching_recovery_number
+}
+
+# Exits if --incident names a different recovery than the one in RUN_DIR.
+require_matching_recovery_number() {
+  local number="${RUN_DIR##*-}"
+  if [[ "${OPTIONS[--incident]:-${number}}" != "${number}" ]]; then
+    die 78 "the latest recovery is number ${number}, not ${OPTIONS[--incident]}" 'leave out --incident'
+  fi
+}
+
+# ==== 10. Databases ===================================================================================================
+# Reads what the API, etcd and Postgres say about each database, and stops and starts its instances. A restored etcd
+# may be out of date, so evidence about the data itself comes from Postgres.
+#
+# State in plan-recovery/, on disk or in etcd: incident, repairs, repointing
+
+# == relocation.sh
+# Updates a host's certificates and configuration when that host, or the recovery host, has moved to a new address.
+
+# Exits unless this host, if it has moved, has an address that no other host uses. Another host may have taken the new
+# address, by moving there or by joining the cluster with it.
+require_new_address_unused() {
+  local owner
+  if ! has_moved "${HOST}"; then return 0; fi
+  owner=$(jq -r --arg host "${HOST}" --arg address "${ADDRESS}" \
+    'first(.[] | select(.id != $host and IN(.peer_addresses[]?; $address)).id)' <<<"${HOST_RECORDS}")
+  if [[ -n "${owner}" && "${FORMER_ADDRESS_OF["${owner}"]:-}" != "${FORMER_ADDRESS_OF["${HOST}"]}" ]]; then
+    die 78 "${ADDRESS} is already the address of ${owner}" "give ${HOST} an address of its own"
+  fi
+}
+
+# ==== 6. Quorum =======================================================================================================
+# Decides whether quorum is lost. A recovery never begins beside a cluster that can elect a leader. A server that does
+# not answer may only be cut off, so it does not count as lost unless the operator confirms that it is fenced.
+
+# == find-old-cluster.jq
+
+# Finds the servers that still run the old cluster. Prints `HOST serving` if a server's etcd has a leader,
+# and `HOST unknown` if it may have one. $voters lists the voting members of the restored cluster. The input
+# has one line for each other server, from describe_server.
+jq_find_old_cluster() {
+  jq '
+    # The rule that decides whether quorum is lost, for phases 1 to 4 and triage.sh.
+    # watch.sh has its own version of the rule, and tests check that the two agree.
+    # The input lists every server as {id, state, voters}. `state` is a result of probe_server, or `startable` for a
+    # stopped member with intact data. `voters` is the list of voting members that the server reports, or null.
+    # Decides: whether etcd may be restored.
+
+    # Returns how many members of the input list make a majority.
+    def quorum_size: length / 2 | floor + 1;
+    # Returns the IDs of the servers that are in any of the given states.
+    def ids_in(states): map(select(.state | IN(states)).id);
+
+    # Returns each server'\''s list of voting members, because the servers can disagree. If no server reports a list,
+    # returns the inventory'\''s servers as the only list.
+    def reported_voter_lists: [.[].voters | values] as $lists | if $lists == [] then [map(.id)] else $lists end;
+    # Returns the voting members that are not in the inventory.
+    def list_unknown_voters: (reported_voter_lists | add | unique) - map(.id) - ["(unstarted)"];
+
+    # Counts the voting members that can run. If the servers report different member lists, this uses the list
+    # with the best chance of a majority. A majority in any one list means that quorum is not lost.
+    def count_voters:
+      ids_in("running", "startable") as $can_run
+      | reported_voter_lists
+      | map({total: length, required: quorum_size, available: map(select(IN($can_run[])))}
+        | .missing = .required - (.available | length))
+      | min_by(.missing);
+
+    # Decides whether quorum is lost. Returns the `verdict`, and in `hosts` the servers that it is based on.
+    # The verdict is `lost` only if all of these are true:
+    # - No server reports a leader, and no server'\''s state is `unknown`.
+    # - Every voting member is in the inventory.
+    # - Too few members can run to elect a leader.
+    def assess_quorum:
+      count_voters as $count
+      | if ids_in("serving") != [] then {verdict: "kept", hosts: ids_in("serving")}
+        elif ids_in("unknown") != [] then {verdict: "inconclusive", hosts: ids_in("unknown")}
+        elif list_unknown_voters != [] then {verdict: "unknown-voter", hosts: list_unknown_voters}
+        elif $count.missing <= 0 then {verdict: "electable", hosts: $count.available}
+        else {verdict: "lost", hosts: $count.available} end
+      | . + ($count | {required, missing,
+          tally: "\(.available | length) of \(.total) voting members can run, \(.required) required"});
+    # The rule that detects split brain, for triage.sh, recover.sh, promotions and verification. Include
+    # quorum-rule.jq first. The input is that file'\''s list of servers, with two optional fields: `clusterId`
+    # (etcd'\''s cluster ID), and `reportsNoLeader` (the server has said that it has no leader).
+    # Decides: whether a second cluster is running.
+
+    # Looks for a second etcd cluster besides $cluster. Returns the outside servers that have a leader
+    # (`serving`) or may have one (`unknown`). A server is outside if it has another cluster ID, or is missing
+    # from $cluster.members. Both tests are needed, because --force-new-cluster keeps the cluster ID.
+    # A server that answers only on its peer port may just be slow to show its leader. So it counts as `unknown`
+    # if a majority of its voting members is up.
+    def find_other_cluster($cluster):
+      map(select((.clusterId and $cluster.clusterId and .clusterId != $cluster.clusterId)
+        or ($cluster.members and (.id | IN($cluster.members[]) | not))))
+      | ids_in("serving", "running", "unknown") as $up
+      | def has_majority: (.voters - (.voters - $up) | length) >= (.voters | quorum_size);
+        def may_have_leader: .state == "unknown" or (.state == "running" and (.reportsNoLeader | not) and has_majority);
+      {serving: ids_in("serving"), unknown: map(select(may_have_leader).id)};
+    [inputs | split(" ") as [$id, $state, $_, $reported, $has_leader]
+      | {$id, $state, voters: (($reported // "") / ","), reportsNoLeader: ($has_leader == "no")}]
+    | find_other_cluster({members: [$voters | splits("[ ,\n]")]}) | to_entries[] | "\(.value[]) \(.key)"' "$@"
+}
+
+# ==== 1. Base =========================================================================================================
+
+# == data-directory.sh
+
+# Exits unless the etcd data and credentials are writable, and contain no symlink or mount point.
+# A recovery moves the old data out of the way by renaming it, which is atomic only within one writable file system.
+require_movable_etcd_data() {
+  local path blockers
+  local -a renamed=(etcd certificates generated.config.json)
+  blockers=$(
+    for path in "${renamed[@]}"; do
+      if [[ -e "${path}" || -L "${path}" ]]; then find "${path}" -ignore_readdir_race -type l; fi
+    done
+    if [[ -L plan-recovery ]]; then echo plan-recovery; fi
+    get_mounts_blocking_rename
+  )
+  if [[ -n "${blockers}" ]]; then
+    die 78 "${DATA_DIR} has a symlink or mount point at: ${blockers}" \
+      'replace each of those paths with a real directory or file that has the same data'
+  fi
+  for path in . "${renamed[@]}"; do
+    if [[ -e "${path}" && ! -w "${path}" ]]; then
+      die 78 "${DATA_DIR}/${path} is read-only" 'make it writable; findmnt and lsattr show why it is read-only'
     fi
   done
-  run mkdir -p -- "${RUN_DIR}"
-  run write_file "${RUN_DIR}/id" <<<"${RECOVERY_ID}"
 }
 
-# Creates the directory that the start guard requires, so that this host's Control Plane can start.
-allow_service_start() {
-  run mkdir -p -- "plan-recovery/joined/${RECOVERY_ID}"
-  run flush_to_disk plan-recovery/joined
+# Writes standard input to a file, which appears complete or not at all, even across a power cut.
+# Changes for its caller: writes the given file.
+write_file() {
+  local path="$1"
+  cat >"${path}.new"
+  flush_to_disk "${path}.new"
+  mv -T -- "${path}.new" "${path}"
+  flush_to_disk "${path%/*}"
 }
-
-# Removes the directory that the start guard requires, so that the guard blocks this host's Control Plane again.
-block_service_start() { run rm -df -- "plan-recovery/joined/${RECOVERY_ID}"; }
-
-# == steps.sh
-# The record of finished steps: the file `steps` in a recovery's directory. It lets an interrupted script continue.
-# Each line is `STEP TIME [RESULT]`, or `STEP forgotten` if the step has to run again. A later line replaces an earlier
-# one. A script that finishes is recorded under the name of its job, such as `restore`.
-
-# Adds a step to the record, with an optional result.
-record_step() {
-  local name="$1" result="${2:-}"
-  local now
-  now=$(date +%s)
-  run append_line "${RUN_DIR}/steps" "${name} ${now}${result:+ ${result}}"
-}
-
-# Adds a step to the record, unless it is there already.
-record_step_once() {
-  local name="$1"
-  if ! has_recorded_step "${name}"; then record_step "${name}"; fi
-}
-
-# Succeeds if the record has the given step.
-has_recorded_step() {
-  local name="$1"
-  local -A RECORDED
-  load_step_record || abort
-  [[ -n "${RECORDED["${name}"]:-}" ]]
-}
-
-# == decisions.sh
-# Remembers which hosts the operator has declared permanently lost.
-#
-# Problem: no script can tell whether a machine that does not answer will come back. Only the operator knows, and should
-# have to say so only once.
-# Rule: the map LOST_HOST_ACTION_OF has `replace` or `retire` for each permanently lost host.
-# - Every other host is expected to return.
-# - A command-line option, or an answer at a prompt, changes the decision only for the hosts that it names.
-# - A decision is deleted when its host is back or has been removed, or when the recovery ends.
-# - Promotions do not wait for a permanently lost host, even with --yes. But a saved decision never confirms a removal.
-# The map is saved in the etcd key plan-recovery/incident, or in RUN_DIR/fates while this host is still restoring etcd.
-
-# Loads the operator's decisions to replace or retire lost hosts into LOST_HOST_ACTION_OF. The argument is the value of
-# the etcd key plan-recovery/incident. A caller that cannot read the key must stop, because an empty argument would be
-# taken as "no decisions".
-load_lost_host_decisions() {
-  local record="$1"
-  local entry entries=''
-  declare -gA LOST_HOST_ACTION_OF=()
-  if is_restoring_etcd; then
-    if has_recovery_file fates; then entries=$(<"${RUN_DIR}/fates"); fi
-  elif [[ "${record}" == open* ]]; then
-    entries="${record#open}"
-  fi
-  for entry in ${entries}; do LOST_HOST_ACTION_OF["${entry%=*}"]="${entry#*=}"; done
-}
-
-# Forgets the operator's decision to replace or retire a host. The decision no longer applies once the host has come
-# back after all, or once its replacement has joined.
-forget_lost_host_decision() {
-  local host="$1"
-  local record=''
-  if ! is_restoring_etcd; then record=$(get_recovery_status_from_etcd); fi
-  load_lost_host_decisions "${record}"
-  if [[ -z "${LOST_HOST_ACTION_OF["${host}"]:-}" ]]; then return 0; fi
-  unset 'LOST_HOST_ACTION_OF[${host}]'
-  # Rarely: the operator had decided to replace or retire the host
-  save_lost_host_decisions
-}
-
-# Succeeds if this is the recovery host and it is still restoring etcd: phase 1 has begun, and phase 4 has not finished.
-is_restoring_etcd() {
-  [[ "${HOST}" == "${RECOVERY_HOST}" ]] && is_recovery_in_state begun restored started && ! has_finished_phase_4
-}
-
-# == incident.sh
-# The etcd key plan-recovery/incident tells every host how far the recovery has come. It has one of these values:
-#   open HOST=ACTION...               the hosts have not been verified since the restore or the last removal. ACTION is
-#                                     the operator's decision to replace or retire that host: see decisions.sh
-#   checked                           the hosts have passed verification, but the databases have not yet
-#   verified HOST... repair:DATABASE  verification has finished with these hosts in the cluster. Each database that is
-#                                     listed with `repair:` needs a repair, or has a risk that nobody has accepted
-
-get_recovery_status_from_etcd() { etcdctl_timed get --print-value-only plan-recovery/incident; }
 
 # ==== 4. Service ======================================================================================================
-# This machine's identity and credentials, and how its Control Plane is stopped and started. Each orchestrator has its
-# own version of these functions, and a script has only one, so later modules need not tell them apart.
-#
-# Sets: DOCKER_INFO, ETCDCTL_CACERT, ETCDCTL_CERT, ETCDCTL_KEY, ETCDCTL_USER, PLAN, PREPARE_SCRIPT, RECOVERY_API,
-#   RECOVERY_ETCD, RECOVERY_HOST, RECOVERY_MANAGER, REJOIN_ADVICE
-# State in plan-recovery/, on disk or in etcd: joined, machine-id
 
 # == swarm/service.sh
 
-# Prints running or stopped for this host's Control Plane.
-get_service_state() {
-  local containers
-  containers=$(get_control_plane_containers) || return
-  if [[ -n "${containers}" ]]; then echo running; else echo stopped; fi
+# Exits unless the Control Plane's service has the inventory's data directory and ports. With the wrong ports, a healthy
+# cluster would look lost. With the wrong directory, the scripts could restore an outdated copy of the data.
+require_service_matches_inventory() {
+  local container service
+  container=$(get_latest_container)
+  if [[ -z "${container}" ]]; then
+    # The stopped container may have been pruned, so read the service's spec instead. That needs a Swarm manager with
+    # quorum. If the read fails, skip the check: phase 1 repeats it later, in require_startable_service.
+    service=$(probe_own_service) || return 0
+    container=$(jq_describe_planned_container -c <<<"${service}")
+  fi
+  require_container_matches_inventory "${container}"
+}
+
+# Exits unless a container has the inventory's data directory and ports. The argument is its JSON from "docker inspect".
+require_container_matches_inventory() {
+  local container="$1"
+  local sources environment config
+  sources=$(jq -r '.Mounts[].Source' <<<"${container}")
+  if [[ "${sources}" != *'{{'* ]] && ! has_mount_covering_data_dir "${sources}"; then # skip paths with a Swarm template
+    die 78 "${SERVICE} does not mount ${DATA_DIR}, only: ${sources}" 'correct the inventory, and compile again'
+  fi
+  environment=$(jq -r '.Config.Env[]' <<<"${container}")
+  require_data_dir_matches_inventory "${container}" "${environment}"
+  config=$(get_config_path "${container}")
+  require_ports_match_inventory "${SERVICE}" "${environment}" "${config}"
+}
+
+# Exits if PGEDGE_DATA_DIR differs from the inventory's data directory. Checking the mounts is not enough: the data may
+# have moved within a mounted parent directory, and left an old copy at the inventory's path.
+require_data_dir_matches_inventory() {
+  local container="$1" environment="$2"
+  local path mounts actual planned
+  path=$(sed -n 's/^PGEDGE_DATA_DIR=//p' <<<"${environment}" | tail -n 1)
+  if [[ "${path}" != /* || "${path}" == "${DATA_DIR}" ]]; then return 0; fi
+  mounts=$(jq -c .Mounts <<<"${container}")
+  path=$(map_container_paths "${mounts}" <<<"${path}")
+  if [[ -z "${path}" || "${path}" == *'{{'* ]]; then return 0; fi
+  actual=$(realpath -m -- "${path}")
+  planned=$(realpath -m -- "${DATA_DIR}")
+  if [[ "${actual}" != "${planned}" ]]; then
+    die 78 "${SERVICE} keeps its data in ${path}, not in ${DATA_DIR}" 'correct the inventory, and compile again'
+  fi
 }
 
 # Kills the Control Plane's containers, because it ignores SIGTERM without quorum. That is safe: etcd survives crashes.
@@ -628,63 +731,58 @@ start_returning_service() {
   fi
 }
 
-# Exits with Swarm's error if a service has failed to start during a wait of `limit` seconds that has just ended. Passes
-# if a task is running, or if Docker cannot list the tasks.
-require_no_service_error() {
-  local service="$1" limit="$2"
-  local error
-  error=$(docker_once service ps --no-trunc --format '{{.CurrentState}} {{.Error}}' "${service}" 2>/dev/null \
-    | find_recent_task_error "$((limit * ${WAIT_FACTOR:-1}))") || true
-  if [[ "${error}" == Pending* ]]; then
-    # Swarm stops trying to schedule a task if its service is updated while the task's node is down.
-    die 75 "${service} does not start: ${error}" \
-      "if the Swarm node of the service is Ready in docker node ls, run on a manager: docker service update --force --detach --no-resolve-image ${service}. Otherwise, restart Docker on that node. Then run this script again"
-  elif [[ -n "${error}" ]]; then
-    die 75 "${service} does not start: ${error}" \
-      "correct the cause (docker service logs ${service} may say more), then run this script again"
+# ==== 3. Cluster ======================================================================================================
+# Clients for etcd and the Control Plane's API, and a temporary etcd for reading and editing etcd data while the Control Plane is stopped or has no quorum.
+# Credentials reach a client through its environment or a file, never as an argument.
+#
+# Sets: HOST_RECORDS, HOST_STATES, REGISTERED_HOSTS
+
+# == api.sh
+
+# Exits unless this host's clock is within 15 s of the recovery host's. At a difference of 30 s, the Control Plane would
+# list this host as unreachable.
+require_synchronized_clock() {
+  local header remote_time local_time skew
+  header=$(api_request 5 -o /dev/null -D - "${RECOVERY_API}/v1/version" | sed -n 's/\r$//; s/^[Dd]ate: //p') \
+    || header=''
+  if [[ -z "${header}" ]]; then
+    die 75 "could not compare clocks: no time from the API at ${RECOVERY_API}" 'run this script again in a minute'
+  fi
+  remote_time=$(date -d "${header}" +%s)
+  local_time=$(date +%s)
+  skew=$((remote_time - local_time))
+  if ((${skew#-} > 15)); then
+    die 78 "the clocks of ${HOST} and ${RECOVERY_HOST} differ by ${skew#-} s" \
+      'synchronize the two clocks, then run this script again'
   fi
 }
-
-# Reads a service's tasks, newest first, as lines such as `Failed 3 weeks ago "ERROR"`. Prints a task that has failed in
-# the last `seconds`, or that Swarm still cannot schedule. Swarm keeps old tasks, whose errors say nothing about this
-# start. Two tasks are read, because a task that is waiting to restart does not show the previous task's error.
-find_recent_task_error() {
-  local seconds="$1"
-  awk -v limit="${seconds}" '
-    $1 == "Running" || NR > 2 { exit }
-    { age = limit + 1 } # Docker rounds the age down, so the highest possible age is taken
-    $2 == "Less" { age = 1 }
-    $2 == "About" && $4 == "minute" { age = 120 }
-    $3 ~ /^second/ { age = $2 + 1 }
-    $3 ~ /^minute/ { age = ($2 + 1) * 60 }
-    /"/ && (age <= limit || $1 == "Pending") { print; exit }'
-}
-
-# Prints the state of a returning host's API, or why its Control Plane is down: `no container` or `swarm error`. A Swarm
-# error is permanent: Docker has given up rejoining after another manager ran --force-new-cluster.
-probe_returning_service() {
-  local service_state node_state
-  service_state=$(get_service_state) || return
-  if [[ "${service_state}" == 'running' ]]; then
-    probe_api "${API_URL}" || return
-    return
-  fi
-  node_state=$(docker_once info --format '{{json .}}' | jq -r .Swarm.LocalNodeState) || return
-  if [[ "${node_state}" == 'error' ]]; then echo 'swarm error'; else echo 'no container'; fi
-}
-
-# == swarm/docker.sh
-
-# Prints the IDs of the running containers of this host's Control Plane.
-get_control_plane_containers() { docker_retry ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
-
-# Prints a Swarm service's replica count. Gives up after 3 s, rather than wait for the Swarm to find a leader.
-probe_replicas() {
-  local service="$1"
-  with_timeout 3 'docker' service inspect "${service}" | jq -ne 'input[0].Spec.Mode.Replicated.Replicas | numbers'
-} 2>/dev/null
 
 # ==== 5. State ========================================================================================================
+
+# == decisions.sh
+# Remembers which hosts the operator has declared permanently lost.
+#
+# Problem: no script can tell whether a machine that does not answer will come back. Only the operator knows, and should
+# have to say so only once.
+# Rule: the map LOST_HOST_ACTION_OF has `replace` or `retire` for each permanently lost host.
+# - Every other host is expected to return.
+# - A command-line option, or an answer at a prompt, changes the decision only for the hosts that it names.
+# - A decision is deleted when its host is back or has been removed, or when the recovery ends.
+# - Promotions do not wait for a permanently lost host, even with --yes. But a saved decision never confirms a removal.
+# The map is saved in the etcd key plan-recovery/incident, or in RUN_DIR/fates while this host is still restoring etcd.
+
+# Forgets the operator's decision to replace or retire a host. The decision no longer applies once the host has come
+# back after all, or once its replacement has joined.
+forget_lost_host_decision() {
+  local host="$1"
+  local record=''
+  if ! is_restoring_etcd; then record=$(get_recovery_status_from_etcd); fi
+  load_lost_host_decisions "${record}"
+  if [[ -z "${LOST_HOST_ACTION_OF["${host}"]:-}" ]]; then return 0; fi
+  unset 'LOST_HOST_ACTION_OF[${host}]'
+  # Rarely: the operator had decided to replace or retire the host
+  save_lost_host_decisions
+}
 
 # == set-aside.sh
 # A recovery deletes no data. It moves the old files into the directory RUN_DIR/before, so a rollback can put them back.
@@ -707,6 +805,7 @@ set_aside() {
 }
 
 # Copies files or directories from the data directory into RUN_DIR/before, for a rollback. An existing copy is kept.
+# Changes for its caller: adds to RUN_DIR/before.
 copy_for_rollback() {
   local name
   run mkdir -p -- "${RUN_DIR}/before"
@@ -716,6 +815,7 @@ copy_for_rollback() {
 }
 
 # Copies a file or directory so that the copy appears complete or not at all, even across a power cut.
+# Changes for its caller: creates the given target.
 copy_atomically() {
   local source="$1" target="$2"
   run rm -rf -- "${RUN_DIR:?}/copying"
@@ -761,21 +861,7 @@ enable_sync_writes_for_credentials() {
   fi
 }
 
-# Tells the operator to run sync on a client host once it has joined. The script that adds a client host runs on the
-# recovery host, and so cannot flush the client's disk. A server's join script runs locally and flushes the disk itself.
-advise_flushing_credentials() {
-  if is_one_of "${HOST}" "${SERVERS[@]}"; then return 0; fi
-  warn "chattr +S does not work in ${DATA_DIR}. As soon as ${HOST} has joined, run sync here, or a power cut may empty its credentials"
-}
-
-# Flushes the credentials to disk, because not every file system supports the synchronous-write attribute.
-flush_credentials() { run flush_to_disk generated.config.json certificates/* certificates .; }
-
 # ==== 3. Cluster ======================================================================================================
-# Clients for etcd and the Control Plane's API, and a temporary etcd for reading and editing etcd data while the Control Plane is stopped or has no quorum.
-# Credentials reach a client through its environment or a file, never as an argument.
-#
-# Sets: HOST_RECORDS, HOST_STATES, REGISTERED_HOSTS
 
 # == etcd-client.sh
 
@@ -789,117 +875,6 @@ remove_stale_learner() {
   for id in ${ids}; do run etcdctl_timed member remove "${id}"; done
 }
 
-# Tells the operator how many servers are voting members, and how many server failures the cluster can survive.
-report_fault_tolerance() {
-  local count="$1"
-  local state
-  state="${count} of ${#SERVERS[@]} servers are voting members"
-  if ((count == 1)); then state="1 of ${#SERVERS[@]} servers is a voting member"; fi
-  if ((count < 3)); then
-    state+='; the cluster cannot survive another server failure'
-  else
-    state+="; the cluster tolerates the loss of $(((count - 1) / 2)) of them"
-  fi
-  advise "${state}"
-  record_event voters text="${state}"
-  add_to_summary cluster text="${state}"
-  # recover.sh adds the servers one at a time, so having two voting members is normal for a while. Under recover.sh,
-  # the warning therefore waits until the final verification.
-  if ((count == 2)) && { ! is_run_by_recover_sh || [[ "${JOB}" == 'verify' ]]; }; then
-    warn 'with two voting members, stopping either loses quorum. Add a third as soon as you can'
-  fi
-}
-
-# Prints the prefix of all the Control Plane's etcd keys (its etcd_key_root), which is usually empty. To find the
-# prefix, this searches for the key that ends in /hosts/HOST.
-get_etcd_key_prefix() {
-  local suffix="/hosts/${HOST}"
-  local key
-  key=$(etcdctl_timed get --keys-only "${suffix}") || return
-  if [[ -z "${key}" ]]; then
-    key=$(etcdctl_timed get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
-  fi
-  printf '%s\n' "${key%"${suffix}"}"
-}
-
-# Prints the Control Plane's value for an etcd key such as /databases/ID, or nothing. Decompresses large values.
-get_control_plane_etcd_value() {
-  local key="$1"
-  local root
-  root="${KEY_ROOT-$(get_etcd_key_prefix)}" || return
-  etcdctl_timed get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
-}
-
-# ==== 10. Databases ===================================================================================================
-# Reads what the API, etcd and Postgres say about each database, and stops and starts its instances. A restored etcd
-# may be out of date, so evidence about the data itself comes from Postgres.
-#
-# State in plan-recovery/, on disk or in etcd: incident, repairs, repointing
-
-# == relocation.sh
-# Updates a host's certificates and configuration when that host, or the recovery host, has moved to a new address.
-
-# Succeeds if the instances on this host need new addresses. If the recovery host has moved, Patroni cannot reach etcd.
-# If this host has moved, Patroni advertises an address at which its instance cannot be reached.
-must_update_patroni_addresses() { has_moved "${RECOVERY_HOST}" || has_moved "${HOST}"; }
-
-# ==== 13. Hosts =======================================================================================================
-
-# == join.sh
-
-# Waits until this server is a voting member and healthy, and reports how many failures the cluster can now tolerate.
-verify_rejoined_server() {
-  local count
-  flush_credentials
-  wait_for "${DEADLINE_JOIN}" "${HOST} to become a voting member" \
-    "check the log of ${SERVICE}, and that every server can reach ${PEER_URL}" voter probe_etcd_member_role "${HOST}"
-  wait_for_healthy_hosts "${HOST}"
-  count=$(get_voters | wc -l)
-  report_fault_tolerance "${count}"
-}
-
-# ==== 3. Cluster ======================================================================================================
-
-# == api.sh
-
-wait_for_healthy_hosts() {
-  local now
-  now=$(date +%s)
-  if ! poll_until "${DEADLINE_FRESH}" 'healthy hosts' healthy probe_health_of_hosts "${now}" "$@"; then
-    die_timed_out "timed out after $((DEADLINE_FRESH * WAIT_FACTOR)) s waiting for healthy hosts: ${LAST_STATE}" \
-      'check that the host is up and its clock is right, run bash recover.sh there, then run this script again'
-  fi
-}
-
-# Prints `healthy` if all the given hosts are healthy, and otherwise the first problem. The API's word is not enough,
-# because it lists a dead host as healthy for another 30 s. So each host must also answer on its own API, or have sent a
-# heartbeat after the Unix time in the first argument.
-probe_health_of_hosts() {
-  local since="$1"
-  local statuses
-  statuses=$(api_query /v1/hosts -r '.hosts[] | "\(.id) \(.status.state) \(.status.updated_at)"') || return
-  query_each_in_parallel "${*:2}" probe_host_health "${since}" "${statuses}" | print_first_unhealthy_status
-}
-
-# Prints `healthy` if the API lists a host as healthy and the host shows signs of life. Otherwise prints the problem.
-probe_host_health() {
-  local since="$1" statuses="$2" host="$3"
-  local entry state updated_at reported api_state
-  entry=$(sed -n "s/^${host} //p" <<<"${statuses}") || return
-  read -r state updated_at <<<"${entry}"
-  if [[ "${state}" != 'healthy' ]]; then
-    echo "${host} is ${state:-not listed}"
-  elif reported=$(date -d "${updated_at}" +%s) && ((reported > since)); then
-    echo healthy
-  else
-    api_state=$(probe_api "${API_URL_OF["${host}"]:-}" 3) || return
-    if [[ "${api_state}" == 'serving' ]]; then echo healthy; else echo "${host} has not reported since ${updated_at}"; fi
-  fi
-}
-
-# Reads one health status per line, and prints the first unhealthy status. If there is none, prints `healthy`.
-print_first_unhealthy_status() { awk '$0 != "healthy" && first == "" { first = $0 } END { print first == "" ? "healthy" : first }'; }
-
 # ==== 8. Swarm ========================================================================================================
 # Gives the Swarm a leader again or creates a new one, and brings the other hosts back into it. A rollback restores
 # etcd's data, but does not undo these changes to the Swarm.
@@ -909,19 +884,6 @@ print_first_unhealthy_status() { awk '$0 != "healthy" && first == "" { first = $
 
 # == images.sh
 # Makes sure that container images are available, even without a registry or with pulls disabled. See no-registry.md.
-
-has_image() {
-  local image="$1"
-  is_successful '^1 .*(no such (image|object)|invalid reference)' retry_once docker_once image inspect "${image}"
-}
-
-# Prints the image of this host's latest Control Plane container, or nothing if there is no container. This also works
-# on a Swarm worker.
-probe_control_plane_image() {
-  local id
-  id=$(docker_once ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}") || return
-  if [[ -n "${id}" ]]; then docker_once inspect --format '{{.Config.Image}}' "${id}"; fi
-}
 
 # Tags the Control Plane's image on this machine, so that its service can start without a registry. The service then
 # needs a local image named NAME:TAG. But Swarm pulls images by digest, which leaves them untagged. If tagging fails,
@@ -958,83 +920,13 @@ tag_image() {
   fi
 }
 
-# ==== 4. Service ======================================================================================================
-
-# == swarm/registry.sh
-
-# Succeeds if an image reference has a tag. A colon before the last slash belongs to the registry's port.
-has_image_tag() {
-  local name="${1%@*}"
-  [[ "${name##*/}" == *:* ]]
-}
-
-# ==== 11. Rows ========================================================================================================
-# Finds out from replication positions and Spock's logs whether a node has missed any commits, and compares the nodes'
-# schemas. Only the repair script reads or writes an application's rows. It changes no row without the operator's
-# approval, except on a new copy of a node that is still closed to clients.
-#
-# State in plan-recovery/, on disk or in etcd: repairs, warnings
-
-# == warnings.sh
-# Keeps the warnings that a database may be missing rows or objects.
-#
-# Problem: such a warning describes a past event, which no later check can find again. It has to outlive the recovery
-# and the host that has saved it, because the next recovery may be led by another host, or restore an older backup.
-# Rule: each warning is a key below plan-recovery/warnings/DATABASE/ in etcd, with the value {text, accepted_in}. It is
-# open until --accept sets `accepted_in` to the recovery's ID. The host that saves a warning also keeps it as a line of
-# its file plan-recovery/repairs/DATABASE, and copies that line to etcd again if etcd lacks it.
-
-# Prints the warnings about a database that this host has saved, one per line.
-get_local_warnings() {
-  local database="$1"
-  local file="plan-recovery/repairs/${database}"
-  if [[ -e "${file}" ]]; then grep . -- "${file}" || has_exit_status 1; fi
-}
-
-# Prints the warnings about a database that this host has saved, and that etcd lacks.
-list_unpublished_warnings() {
-  local database="$1"
-  local own
-  own=$(get_local_warnings "${database}") || return
-  get_keys_below "plan-recovery/warnings/${database}/" | jq -r --arg own "${own}" '$own / "\n" - [.[].text] | unique[]'
-}
-
-# Succeeds if this host has saved a warning about any database that etcd lacks.
-has_unpublished_warnings() {
-  local file unpublished
-  for file in plan-recovery/repairs/*; do
-    if [[ ! -f "${file}" ]]; then continue; fi
-    unpublished=$(list_unpublished_warnings "${file##*/}") || abort
-    if [[ -n "${unpublished}" ]]; then return 0; fi
-  done
-  return 1
-}
-
 # ==== 10. Databases ===================================================================================================
 
 # == records.sh
 # Reads what etcd stores about databases. Each node of a database is one Patroni cluster, which Patroni calls a scope.
 
-# Prints the output of an etcdctl query, or exits.
-read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
-
-die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD:-}}" 'run this script again in a minute'; }
-
-# Prints the databases' state in etcd as one JSON object (see jq_decode_records), or exits. It has the recovery's keys,
-# Patroni's keys and the Control Plane's instances, all at one revision. Arguments are further key prefixes to read.
-# The first attempt assumes that the Control Plane's keys begin with KEY_ROOT, which is usually empty. Their real prefix
-# is looked up only if that attempt fails, because the lookup costs another etcd login.
-# shellcheck disable=SC2120  # most callers need no further prefix
-read_etcd_database_state() {
-  local records root
-  if ! records=$(read_etcd_state_under_key_root "${KEY_ROOT:-}" "$@" 2>/dev/null); then
-    root=$(retry_once get_etcd_key_prefix) || die_etcd_unreadable
-    records=$(read_etcd_state_under_key_root "${root}" "$@") || die_etcd_unreadable
-  fi
-  printf '%s\n' "${records}"
-}
-
 # Reads the keys for read_etcd_database_state in one etcd transaction. Fails if `root` is not the right key prefix.
+# Trusted: its transaction consists only of `get` requests.
 read_etcd_state_under_key_root() {
   local root="$1" prefixes=("/hosts/${HOST}" /instances/ "${@:2}")
   local requests response values value
@@ -1048,173 +940,10 @@ read_etcd_state_under_key_root() {
   done | jq_decode_records -nce --arg root "${root}" /dev/fd/4 - 4<<<"${response}"
 }
 
-# Prints the etcd keys below a prefix as {KEY: VALUE}. Values that are JSON are parsed.
-get_keys_below() {
-  local prefix="$1"
-  read_etcd get -w json --prefix "${prefix}" | jq -c --arg prefix "${prefix}" '.kvs // []
-    | map({key: (.key | @base64d | ltrimstr($prefix)), value: (.value // "" | @base64d | (fromjson? // .))})
-    | from_entries'
-}
-
-# ==== 13. Hosts =======================================================================================================
-
-# == cleared-hosts.sh
-# Keeps a new instance from starting on the data of a dropped one.
-#
-# Problem: the Control Plane reuses any data that it finds in an instance's directory, and the recovery host cannot see
-# whether another host still has such data.
-# Rule: a host whose instances were dropped gets no new ones until it has set their data aside, and has recorded that in
-# the etcd key plan-recovery/cleared/HOST. Removing the host's instances again deletes that key.
-# Reason: a node that started on old data would lack every change made since it was dropped.
-
-# Prints what is left to do about the data of this host's dropped instances, or nothing once that data is set aside:
-#   - on the recovery host, the directories that still have to be set aside
-#   - on any other host, the databases that are waiting for this host's confirmation in etcd
-# The recovery host needs no confirmation, because the script that re-adds instances runs there and sees the disk.
-list_pending_instance_cleanup() {
-  local records="$1"
-  if [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then
-    list_dropped_instance_directories "${records}"
-  else
-    jq_list_waiting_databases -r --arg host "${HOST}" <<<"${records}"
-  fi
-}
-
-# Prints the directories of this host's dropped instances. An instance counts as dropped only if it is gone from its
-# database's spec. etcd's list of removed hosts is not enough, because it is written before the removal, which may fail.
-list_dropped_instance_directories() {
-  local records="$1"
-  local databases database directories spec
-  databases=$(jq_list_waiting_databases -r --arg host "${HOST}" <<<"${records}") || return
-  for database in ${databases}; do
-    directories=$(list_instance_directories)
-    spec=$(get_control_plane_etcd_value "/database_specs/${database}") || die_database_unreadable "${database}"
-    jq_list_dropped_directories -r --arg host "${HOST}" --arg id "${database}" --arg directories "${directories}" \
-      <<<"${spec:-null}" || return
-  done
-}
-
-# Sets PENDING_INSTANCE_CLEANUP. It is not empty if this host still has to move the data of its dropped instances aside,
-# or to confirm in etcd that it has done so.
-check_pending_instance_cleanup() {
-  local records
-  records=$(read_etcd_database_state)
-  PENDING_INSTANCE_CLEANUP=$(list_pending_instance_cleanup "${records}")
-}
-
-# ==== 10. Databases ===================================================================================================
-
-# == decode-records.jq
-
-# Turns the raw etcd keys that read_etcd_database_state has fetched into one JSON object. The object has Patroni's keys,
-# the instances, and a field for each folder of keys below plan-recovery/.
-# The first input is etcd's response. Each further input maps a gzipped value in that response to its contents.
-# Prints nothing if $root is not the Control Plane's key prefix.
-jq_decode_records() {
-  jq '
-    [input.responses[].Response[].kvs[]?] as $entries | ([inputs] | add) as $contents
-    | $entries | map({key: (.key | @base64d), value: (.value // "" | $contents[.] // (@base64d | (fromjson? // .)))})
-    | def below($prefix): map(select(.key | startswith($prefix)) | .key |= ltrimstr($prefix)) | from_entries;
-      select(below("\($root)/hosts/") != {})
-    | {recovery: (from_entries["plan-recovery"] // ""), incident: (from_entries["plan-recovery/incident"] // ""),
-      patroni: below("/patroni/"), resources: below("\($root)/resource_state/"),
-      instances: [below("\($root)/instances/")[] | {id: .instance_id, host: .host_id, database: .database_id,
-        scope: "\(.database_id):\(.node_name)", created_at}]}
-      + ([("accepted baselines cleared holds losses promotions quarantine removed repairs restore retired schemas",
-          "set-up timelines verdicts warnings" | . / " ")[]
-        as $folder | {($folder): below("plan-recovery/\($folder)/")}] | add)
-    # Keep a quarantine only if the `created_at` saved with it matches the instance'\''s. An instance that was
-    # removed and added again has the same id, but must not inherit the old quarantine.
-    | .quarantine as $records | .quarantine = [.instances[] | ($records[.id] | values) as $record
-      | select($record.created_at == .created_at) | . + $record]' "$@"
-}
-
-# ==== 13. Hosts =======================================================================================================
-
-# == list-waiting-databases.jq
-
-# Prints each database that has dropped an instance on $host. Prints nothing once $host has recorded in etcd
-# that the old data of those instances is set aside. Reads the output of read_etcd_database_state.
-jq_list_waiting_databases() {
-  jq '
-    select(.cleared[$host] == null and .removed != {})
-    | (.removed | map_values(.hosts[$host])) + (.restore | map_values(.request.spec))
-    | to_entries[] | select(.value | IN(.nodes[]?.host_ids[]; $host) and (.is_rebuilt | not)).key' "$@"
-}
-
-# == swarm/old-instances.sh
-
-list_instance_directories() {
-  local directory
-  for directory in "${DATA_DIR_OF["${HOST}"]}"/instances/*; do
-    if [[ -d "${directory}" ]]; then echo "${directory}"; fi
-  done
-}
-
-# ==== 10. Databases ===================================================================================================
-
-# == api.sh
-# Reads and updates databases through the Control Plane's API and the records it keeps in etcd.
-
-# Prints the databases as a JSON array, or fails. Control Plane 0.6 responds with {} if there are none.
-get_databases() { api_query /v1/databases -c 'objects | select(has("databases") or . == {}) | .databases // []'; }
-
-list_databases() { get_databases | jq -r '.[].id'; }
-
-die_database_unreadable() {
-  local database="$1"
-  die 75 "could not read what etcd stores about database ${database}" 'run this script again'
-}
-
-# ==== 13. Hosts =======================================================================================================
-
-# == list-dropped-directories.jq
-
-# Prints each directory in $directories that belongs to a dropped instance of database $id. Reads the database's
-# stored spec. An instance is dropped if the spec no longer places its node on $host. Each directory is named
-# DATABASE-NODE-HASH.
-jq_list_dropped_directories() {
-  jq '
-    [.nodes[]? | select(IN(.host_ids[]; $host)).name] as $kept
-    | $directories / "\n" | .[]
-    | select(capture("/(?<database>[^/]+)-(?<node>n[0-9]+)-[^-/]+$")
-      | .database == $id and (IN(.node; $kept[]) | not))' "$@"
-}
-
-# ==== 10. Databases ===================================================================================================
-
 # == drift.sh
 # Reports databases and instances that were created or deleted after the restored etcd data was written. The restored
 # data can be that old if it came from a backup, or from a server that a network partition had cut off. These functions
 # delete nothing.
-
-# Prints a phrase for warnings, such as "after the backup": the period whose changes the restored etcd data lacks.
-describe_time_of_missed_changes() {
-  if has_recorded_step from-backup; then echo 'after the backup'; else echo "while ${RECOVERY_HOST} was cut off"; fi
-}
-
-# Prints the databases that are deployed but unknown to the Control Plane.
-list_unknown_databases() {
-  local known deployed
-  known=$(list_databases) || return
-  deployed=$(list_deployed_databases) || return
-  jq -Rsr --rawfile known /dev/fd/4 '. / "\n" - $known / "\n" - [""] | unique[]' 4<<<"${known}" <<<"${deployed}"
-}
-
-# Prints the database of each instance on this host. A Patroni scope (cluster name) has the form DATABASE:NODE.
-list_patroni_databases() { list_local_instances | sed 's/:.*//'; }
-
-# Prints SCOPE NAME PORT for each instance that has a patroni.yaml on this host. PORT is that of Patroni's API.
-list_local_instances() {
-  local file
-  list_patroni_configs | while IFS= read -r file; do
-    if [[ -f "${file}" ]]; then
-      awk '{ gsub(/"/, "") } /^[a-z]/ { section = $1; value[$1] = $2 }
-        section == "restapi:" && $1 == "listen:" { port = $2; gsub(/^.*:|[^0-9]/, "", port) }
-        END { print value["scope:"], value["name:"], port }' "${file}" || return
-    fi
-  done
-}
 
 # Warns about each instance on this host that is missing from the restored etcd data, and saves the warning in etcd.
 # Such an instance may have the newest commits, but it has no etcd user, so its node chooses a primary without it.
@@ -1235,17 +964,6 @@ data, because adding the instance again rewinds it"
   done <<<"${unknown}"
 }
 
-# Prints the text that follows "database NAME was" in a warning about a deployed database that the restored etcd data
-# lacks. The text gives the cause, and says how to make the Control Plane adopt the database.
-describe_unknown_database() {
-  local database="$1"
-  local when stop_advice
-  when=$(describe_time_of_missed_changes) || return
-  stop_advice=$(describe_how_to_stop_instances "${database}")
-  echo "created ${when}, so Patroni cannot log in to etcd. To adopt its data, ${stop_advice}, then POST \
-its original id and spec to ${RECOVERY_API}/v1/databases"
-}
-
 # Warns about deployed instances and databases that are missing from the restored etcd data. This is only a warning,
 # because the recovery must continue either way. Verification repeats the check when all hosts are back.
 report_unknown_databases() {
@@ -1261,32 +979,6 @@ report_unknown_databases() {
   done
 }
 
-# == swarm/database-instances.sh
-# Finds and queries the Postgres instances of a Swarm cluster.
-
-# Prints the services of all databases as a JSON array, or nothing if there are none.
-get_database_services() {
-  local service_ids
-  local -a services
-  service_ids=$(docker_retry service ls --quiet --filter label=pgedge.database.id) || return
-  if [[ -z "${service_ids}" ]]; then return 0; fi
-  mapfile -t services <<<"${service_ids}"
-  docker_retry service inspect "${services[@]}" | jq -c 'map(select(.Spec.Labels["pgedge.host.id"]))'
-}
-
-list_patroni_configs() { printf '%s\n' instances/*/configs/patroni.yaml; }
-
-# Prints the databases that have a service in the Swarm or an instance on this host's disk.
-list_deployed_databases() {
-  list_patroni_databases || return
-  get_database_services | jq -r '.[].Spec.Labels["pgedge.database.id"]'
-}
-
-describe_how_to_stop_instances() {
-  local database="$1"
-  echo "run \"docker service ls -qf label=pgedge.database.id=${database} | xargs -r docker service rm\""
-}
-
 # ==== 12. Promotion ===================================================================================================
 # A restored etcd may name a primary that has since been replaced by a failover. So a node whose primary is in doubt is
 # held: none of its instances is promoted until queries on Postgres itself have shown which one has the most commits.
@@ -1298,1689 +990,219 @@ describe_how_to_stop_instances() {
 
 # Runs promote.sh if a node is held, an instance is quarantined, or a promotion is unfinished. Looks for marker files on
 # this host before asking etcd, which is slower. Speed matters, because a held node accepts no writes.
+# Changes for its caller: what promote.sh declares.
 run_promote_script_if_needed() {
   local records
   if has_any_file plan-recovery/{holds,stopped}/*; then records='local'; else records=$(list_promotion_keys); fi
   if [[ -n "${records}" ]]; then run_promote_script --apply; fi
 }
 
-# Prints the etcd keys of all holds, quarantines and unfinished promotions.
-list_promotion_keys() {
-  read_etcd get --prefix --keys-only plan-recovery/ | sed -nE '/^plan-recovery\/(holds|quarantine|promotions)\//p'
-}
-
+# Changes for its caller: what promote.sh declares.
 run_promote_script() {
   run_bundle_script databases/promote.sh --host "${HOST}" --recovery-host "${RECOVERY_HOST}" "$@" \
     ${OPTIONS[--also]:+--also "${OPTIONS[--also]}"} ${OPTIONS['--hold-promotions']:+--hold-promotions} </dev/null >&3
 }
 
-# #### Checks ##########################################################################################################
-
-# ==== 4. Service ======================================================================================================
-
-# == machine.sh
-
-# Exits unless this machine is the host that the script is meant for, and has the tools that every script needs.
-require_expected_host_and_tools() {
-  require_commands jq curl openssl getent ip
-  require_base_tools
-  require_orchestrator_installed
-  require_host_address
-  require_machine_id
-}
-
-# Exits if this machine does not have the inventory's address for HOST, either on an interface or through NAT.
-require_host_address() {
-  local translation
-  if has_interface_with_address "${ADDRESS}"; then return; fi
-  if ! is_own_address "${ADDRESS}"; then
-    translation=$(print_nat_advice "${ADDRESS}")
-    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
-      "run this script on ${HOST}; if its address has changed, add --address with one of this machine's addresses (ip -o address). ${translation}"
-  fi
-  require_hairpin_nat
-}
-
-# Exits if /etc/machine-id differs from the inventory's ID for this host. A replacement machine passes in two cases: it
-# has no etcd credentials yet, or record_machine_id has saved its ID.
-require_machine_id() {
-  local actual='missing' recorded='none'
-  if [[ -z "${MACHINE_ID}" ]] || ! has_generated_config .; then return; fi
-  if [[ -r /etc/machine-id ]]; then actual=$(</etc/machine-id); fi
-  if [[ -r plan-recovery/machine-id ]]; then recorded=$(<plan-recovery/machine-id); fi
-  if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
-    die 78 "this machine's ID is ${actual}, but the inventory has ${MACHINE_ID} for ${HOST}" \
-      "run this script on ${HOST}; if this machine replaces ${HOST}, run: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
-  fi
-}
-
-# == swarm/service.sh
-
-# Exits if Docker, which runs the Control Plane, is not installed.
-require_orchestrator_installed() { require_commands 'docker'; }
-
-# Exits unless the Control Plane's service has the inventory's data directory and ports. With the wrong ports, a healthy
-# cluster would look lost. With the wrong directory, the scripts could restore an outdated copy of the data.
-require_service_matches_inventory() {
-  local container service
-  container=$(get_latest_container)
-  if [[ -z "${container}" ]]; then
-    # The stopped container may have been pruned, so read the service's spec instead. That needs a Swarm manager with
-    # quorum. If the read fails, skip the check: phase 1 repeats it later, in require_startable_service.
-    service=$(probe_own_service) || return 0
-    container=$(jq_describe_planned_container -c <<<"${service}")
-  fi
-  require_container_matches_inventory "${container}"
-}
-
-# Prints "docker service inspect" for this host's Control Plane, without waiting for the Swarm to find a leader.
-probe_own_service() { with_timeout 3 'docker' service inspect "${SERVICE}"; } 2>/dev/null
-
-# Exits unless a container has the inventory's data directory and ports. The argument is its JSON from "docker inspect".
-require_container_matches_inventory() {
-  local container="$1"
-  local sources environment config
-  sources=$(jq -r '.Mounts[].Source' <<<"${container}")
-  if [[ "${sources}" != *'{{'* ]] && ! has_mount_covering_data_dir "${sources}"; then # skip paths with a Swarm template
-    die 78 "${SERVICE} does not mount ${DATA_DIR}, only: ${sources}" 'correct the inventory, and compile again'
-  fi
-  environment=$(jq -r '.Config.Env[]' <<<"${container}")
-  require_data_dir_matches_inventory "${container}" "${environment}"
-  config=$(get_config_path "${container}")
-  require_ports_match_inventory "${SERVICE}" "${environment}" "${config}"
-}
-
-# Exits if PGEDGE_DATA_DIR differs from the inventory's data directory. Checking the mounts is not enough: the data may
-# have moved within a mounted parent directory, and left an old copy at the inventory's path.
-require_data_dir_matches_inventory() {
-  local container="$1" environment="$2"
-  local path mounts actual planned
-  path=$(sed -n 's/^PGEDGE_DATA_DIR=//p' <<<"${environment}" | tail -n 1)
-  if [[ "${path}" != /* || "${path}" == "${DATA_DIR}" ]]; then return 0; fi
-  mounts=$(jq -c .Mounts <<<"${container}")
-  path=$(map_container_paths "${mounts}" <<<"${path}")
-  if [[ -z "${path}" || "${path}" == *'{{'* ]]; then return 0; fi
-  actual=$(realpath -m -- "${path}")
-  planned=$(realpath -m -- "${DATA_DIR}")
-  if [[ "${actual}" != "${planned}" ]]; then
-    die 78 "${SERVICE} keeps its data in ${path}, not in ${DATA_DIR}" 'correct the inventory, and compile again'
-  fi
-}
-
-# Exits if the Control Plane's ports differ from the inventory's. Its environment overrides its configuration file.
-require_ports_match_inventory() {
-  local subject="$1" environment="$2" config="$3"
-  local key variable port
-  local -A planned=([http.port]="${API_URL##*:}")
-  local -A purpose_of=([http.port]='its API' [etcd_server.client_port]='etcd' [etcd_server.peer_port]='its etcd peers')
-  if is_one_of "${HOST}" "${SERVERS[@]}"; then
-    planned+=([etcd_server.client_port]="${CLIENT_URL##*:}" [etcd_server.peer_port]="${PEER_URL##*:}")
-  fi
-  for key in "${!planned[@]}"; do
-    variable="PGEDGE_${key/./__}"
-    port=$(sed -n "s/^${variable^^}=//p" <<<"${environment}" | tail -n 1)
-    if [[ -z "${port}" && -f "${config}" ]]; then port=$(jq -Rsr "try fromjson.${key} | values" "${config}"); fi
-    if [[ -n "${port}" && "${port}" != "${planned["${key}"]}" ]]; then
-      die 78 "${subject} serves ${purpose_of["${key}"]} on port ${port}, not ${planned["${key}"]}" \
-        'correct the inventory, and compile again'
-    fi
-  done
-}
-
-# Prints the path on this host of a Control Plane container's configuration file, or nothing if there is none.
-get_config_path() {
-  local container="$1"
-  local path mounts
-  if [[ "${container}" != *'"-c'* && "${container}" != *'"--config-path'* ]]; then return 0; fi # avoids running jq
-  path=$(jq -r '.Args // [] | join("\n") | capture("(^|\n)(-c|--config-path)[=\n](?<path>[^\n]+)").path' <<<"${container}") || return
-  if [[ -z "${path}" ]]; then return 0; fi
-  mounts=$(jq -c '.Mounts // []' <<<"${container}") || return
-  map_container_paths "${mounts}" <<<"${path}"
-}
-
-# Succeeds if one of the given mount sources is the data directory, or a parent of it.
-has_mount_covering_data_dir() {
-  local sources="$1"
-  local data_dir source resolved
-  data_dir=$(realpath -m -- "${DATA_DIR}") || abort
-  while IFS= read -r source; do
-    resolved=$(realpath -m -- "${source:-/nonexistent}") || abort
-    if [[ "${data_dir}/" == "${resolved%/}/"* ]]; then return 0; fi
-  done <<<"${sources}"
-  return 1
-}
-
-# ==== 2. Addresses ====================================================================================================
-
-# == translation.sh
-# Behind one-to-one NAT, a host's address is not on any of its network interfaces. To a script, that looks like the
-# wrong machine, or like a changed address. So the operator lists such addresses in /etc/plan-nat-addresses.
-
-list_nat_addresses() {
-  local address
-  if [[ ! -r /etc/plan-nat-addresses ]]; then return 0; fi
-  while read -r address _ || [[ -n "${address}" ]]; do
-    if [[ "${address}" == [[:alnum:]]* ]]; then get_ip_addresses "${address}" || return; fi
-  done </etc/plan-nat-addresses
-}
-
-# Succeeds if a host name or address belongs to this machine, either on a network interface or through NAT.
-is_own_address() {
-  local address="$1"
-  local translated ip_addresses ip_address
-  if has_interface_with_address "${address}"; then return 0; fi
-  translated=$(list_nat_addresses) || abort
-  if [[ -z "${translated}" ]]; then return 1; fi
-  ip_addresses=$(get_ip_addresses "${address}") || abort
-  for ip_address in ${ip_addresses}; do
-    if is_listed "${ip_address}" "${translated}"; then return 0; fi
-  done
-  return 1
-}
-
-# Prints advice for an operator whose machine is behind NAT: add its address to /etc/plan-nat-addresses.
-print_nat_advice() {
-  local address="$1"
-  echo "If a router translates ${address} to this machine (NAT): echo ${address} | tee -a /etc/plan-nat-addresses"
-}
-
-# Exits unless this machine can connect to its own translated address (hairpin NAT). The scripts reach this host's API
-# and etcd at that address, but not every router supports such connections. If the connection is refused, tries the
-# API's port on loopback. If that port is closed too, the check passes, because the Control Plane is simply stopped.
-require_hairpin_nat() {
-  local port
-  port=$(probe_port "${API_URL}")
-  if [[ "${port}" == 'silent' ]] || { [[ "${port}" == 'refused' ]] && is_listening "127.0.0.1:${API_URL##*:}"; }; then
-    die 75 "this machine cannot reach itself at ${API_URL}, although /etc/plan-nat-addresses lists that address" \
-      "if ${HOST} has moved, correct that file. Otherwise enable hairpin NAT on the router, or run (until the next reboot): ip address add ${ADDRESS} dev lo"
-  fi
-}
-
-# ==== 4. Service ======================================================================================================
-
-# == swarm/power-cut.sh
-
-# Exits unless Docker's data directory is writable, and the Swarm certificate is valid according to the clock.
-# With the argument `force-new-cluster`, accepts an expired certificate if forcing a new Swarm cluster can renew it.
-# The directory's path comes from daemon.json: "docker info" needs a running Docker, and takes 20 s without a leader.
-require_usable_machine() {
-  local purpose="${1:-}"
-  local docker_root='' certificate
-  if [[ -f /etc/docker/daemon.json ]]; then
-    docker_root=$(jq -Rsr 'fromjson? | objects | ."data-root" | strings' /etc/docker/daemon.json)
-  fi
-  require_writable_directory "${docker_root:=/var/lib/docker}"
-  certificate="${docker_root}/swarm/certificates/swarm-node.crt"
-  if [[ "${purpose}" == 'force-new-cluster' ]] && can_renew_expired_swarm_cert "${certificate}"; then
-    warn "this node's Swarm certificate has expired; if the clock (date) is wrong, stop and set it first. Do not restart Docker or this machine: forcing a new Swarm cluster renews the certificate, but only while this manager is still running"
-    return
-  fi
-  require_clock_in_cert_validity "${certificate}" \
-    'if the time is wrong, set the clock (timedatectl), run systemctl restart docker, then run this script again. If the clock is right, do not restart Docker: see errors.md'
-}
-
-# Succeeds if the Swarm certificate has expired, but "docker swarm init --force-new-cluster" can still renew it. That
-# works only while this manager is still running, because Docker cannot restart a manager with an expired certificate. A
-# Swarm without a leader does not renew certificates by itself.
-can_renew_expired_swarm_cert() {
-  local certificate="$1"
-  local end now DOCKER_INFO
-  if ! is_certificate "${certificate}"; then return 1; fi
-  end=$(call_openssl x509 -noout -enddate -in "${certificate}") || abort
-  end=$(date -d "${end#*=}" +%s) || abort
-  now=$(date +%s) || abort
-  if ((now <= end)); then return 1; fi
-  load_docker_info || abort
-  is_true .Swarm.ControlAvailable <<<"${DOCKER_INFO}"
-}
-
-# Exits if a service's node.hostname constraint does not match this machine, because Swarm would not start the service
-# here. That happens when a machine is renamed. The argument is the output of "docker service inspect".
-require_placement_matches_host() {
-  local service="$1"
-  local constraints
-  if [[ "${service}" != *node.hostname* ]]; then return 0; fi
-  constraints=$(jq -r '.[0].Spec.TaskTemplate.Placement.Constraints[]?' <<<"${service}")
-  require_hostname_constraints_met "${constraints}"
-}
-
-# Exits if a node.hostname placement constraint does not match this machine's host name. Like Swarm, this ignores case.
-require_hostname_constraints_met() {
-  local constraints="$1"
-  local constraint wanted current node DOCKER_INFO="${DOCKER_INFO:-}"
-  if [[ -z "${DOCKER_INFO}" ]]; then load_docker_info; fi
-  current=$(get_docker_info .Name)
-  node=$(get_docker_info .Swarm.NodeID)
-  while IFS= read -r constraint; do
-    if [[ ! "${constraint// /}" =~ ^node\.hostname==(.+) ]]; then continue; fi
-    wanted="${BASH_REMATCH[1]}"
-    if [[ "${wanted,,}" == "${current,,}" ]]; then continue; fi
-    die 78 "${SERVICE} is constrained to the host name ${wanted}, but this machine is called ${current}, so it would not start" \
-      "run hostnamectl set-hostname ${wanted}; systemctl restart docker. Or, if the Swarm has a leader, keep the name and run: docker service update --detach --constraint-rm ${constraint@Q} --constraint-add node.id==${node} ${SERVICE}; then run this script again"
-  done <<<"${constraints}"
-}
-
-# Exits unless this machine's host name meets the placement constraints of its service, if those can be read.
-require_own_service_placeable() {
-  local service
-  service=$(probe_own_service) || return 0 # needs a Swarm manager with quorum
-  require_placement_matches_host "${service}"
-}
-
-# == power-cut.sh
-# After a power cut, a wrong clock or a read-only disk can look like damaged data or a broken cluster. These checks
-# report the real cause first.
-
-# Exits unless the current time is within a certificate's validity period. Skips a certificate that cannot be read.
-require_clock_in_cert_validity() {
-  local certificate="$1" fix="$2"
-  local dates first last now
-  if ! is_certificate "${certificate}"; then return 0; fi
-  dates=$(call_openssl x509 -noout -dates -in "${certificate}" | cut -d = -f 2)
-  first=$(date -d "${dates%$'\n'*}" +%s)
-  last=$(date -d "${dates#*$'\n'}" +%s)
-  now=$(date +%s)
-  if ((now >= first && now <= last)); then return 0; fi
-  now=$(date -u '+%b %e %T %Y GMT')
-  die 78 "the clock says ${now}, but ${certificate} is valid from ${dates/$'\n'/ to }" "${fix}"
-}
-
-require_writable_directory() {
-  local directory="$1"
-  if [[ -d "${directory}" && ! -w "${directory}" ]]; then
-    die 78 "${directory} is read-only" \
-      "check its file system (findmnt -T ${directory@Q}, dmesg), and remount it read-write or reboot; then run this script again"
-  fi
-}
-
-# == swarm/docker.sh
-
-# Runs a Docker command, and retries it on failure, because a Swarm is unreliable for a minute after it loses managers.
-# A command is not repeated if it has taken effect despite its error. A permanent error, such as "not found", ends the
-# script. Such errors are recognized by their text, because Docker has no separate exit status for them.
-docker_retry() {
-  local error_file="${SCRATCH}/docker-error.${BASHPID}" limit="${DEADLINE_SWARM}"
-  local output error deadline now spec_before LAST_STATE reported=''
-  # Allow more time for --constraint-add, which pins a service to a manager that has just joined. The join of a manager
-  # in another region can block changes to the Swarm for minutes.
-  if is_one_of --constraint-add "$@"; then limit="${DEADLINE_JOIN}"; fi
-  spec_before=$(get_spec_before_update "$@") || return
-  deadline=$(get_deadline "${limit}") || return
-  until { output=$(docker_once "$@"); } 2>"${error_file}"; do
-    error=$(tail -n 1 -- "${error_file}") || return
-    now=$(get_uptime) || return
-    if grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
-      die 75 "docker $* failed: ${error}" 'check docker info, then run this script again'
-    elif ((now >= deadline)); then
-      die_timed_out "docker $* failed: ${error:-no answer}" \
-        'check docker info, then run this script again; if Docker hangs: systemctl restart docker'
-    fi
-    if [[ -z "${reported}" ]]; then
-      info "Retrying docker ${*:1:2} for up to $((limit * ${WAIT_FACTOR:-1})) s: ${error:-no answer}"
-    fi
-    reported='yes'
-    # "Out of sequence" only means that the Swarm has changed the same object at that moment, which soon passes.
-    if [[ "${error}" == *'update out of sequence'* ]]; then sleep 0.2; else sleep 3; fi
-    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" 'run systemctl restart docker here' \
-      'done|repeatable' probe_docker_command_effect "${spec_before}" "$@"
-    if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
-  done
-  if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
-}
-
-# Runs a Docker command without retries, for probes. The timeout allows for Docker's 20 s wait for a Swarm leader.
-docker_once() { with_timeout 30 'docker' "$@"; }
-
-# Caches the output of "docker info" in DOCKER_INFO, because that command can take 20 s while the Swarm has no leader.
-load_docker_info() { DOCKER_INFO=$(docker_retry info --format '{{json .}}'); }
-
-# Prints a value from the cached output of "docker info". The argument is a jq filter.
-get_docker_info() {
-  local filter="$1"
-  jq -r "${filter} // empty" <<<"${DOCKER_INFO}"
-}
-
-# Prints the newest container of this host's service as JSON, or nothing if there is none.
-get_latest_container() {
-  local id container
-  for _ in 1 2 3 4 5; do # Swarm may replace the container between "ps" and "inspect"
-    id=$(docker_retry ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}")
-    if [[ -z "${id}" ]]; then return; fi
-    if container=$(docker_once inspect "${id}" 2>&1); then
-      jq -c '.[0]' <<<"${container}"
-      return
-    fi
-  done
-  die 75 "could not inspect container ${id}: ${container}" 'run this script again in a minute'
-}
-
-# == swarm/repetition.sh
-# Decides whether to retry a Docker command after a timeout, when the command may have taken effect anyway. Most
-# commands are safe to repeat. The exceptions are:
-# - service update --force, which would restart the service again
-# - service update --constraint-add, which would add a duplicate
-# - service update --mount-add, after which a lost server's service would never start when the server returns
-# - swarm leave, node update --label-rm, service create and service rm, which fail the second time
-
-# Prints a service's current spec if the arguments are a "docker service update" that must not run twice. Otherwise
-# prints nothing. If the update times out, the caller compares the specs to learn whether it has taken effect.
-get_spec_before_update() {
-  local unrepeatable='^service update (.* )?--(force|constraint-add|mount-add) '
-  if [[ "$*" =~ ${unrepeatable} ]]; then
-    docker_retry service inspect "${*: -1}" | jq -c '.[0].Spec'
-  fi
-}
-
-# Checks a Docker command that has reported a failure. Prints `done` if it has taken effect anyway, or `repeatable` if
-# it may be run again.
-probe_docker_command_effect() {
-  local spec_before="$1" command="${*:2}" target="${*: -1}"
-  local is_done='false' name
-  if [[ -n "${spec_before}" ]]; then
-    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old') || return
-  elif [[ "${command}" == 'swarm leave '* ]]; then
-    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"') || return
-  elif [[ "${command}" =~ ^node\ update\ --label-rm\ ([^ ]+) ]]; then
-    name="${BASH_REMATCH[1]}"
-    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null') || return
-  elif [[ "${command}" =~ ^service\ create\ .*--name\ ([^ ]+) ]]; then
-    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false) || return
-  elif [[ "${command}" == 'service rm '* ]]; then
-    is_done=$(probe_service_existence "${target}" false true) || return
-  fi
-  case "${is_done}" in
-    true) echo 'done' ;;
-    false) echo repeatable ;;
-    *) return 1 ;;
-  esac
-} 2>/dev/null
-
-# Checks whether a Swarm service exists, and prints the word `if_present` or `if_absent`. Fails if Docker cannot tell.
-probe_service_existence() {
-  local service="$1" if_present="$2" if_absent="$3"
-  local error
-  if error=$(docker_once service inspect "${service}" 2>&1 >/dev/null); then
-    echo "${if_present}"
-  elif [[ "${error,,}" == *'no such service'* ]]; then
-    echo "${if_absent}"
-  else
-    return 1
-  fi
-}
-
-# ==== 3. Cluster ======================================================================================================
-
-# == api.sh
-
-# Calls the Control Plane API. Takes a timeout in seconds, followed by curl's arguments.
-api_request() {
-  local seconds="$1"
-  http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
-}
-
-# Sends a GET request to the recovery host's API, and prints the response body. Fails on an HTTP error.
-api_get() {
-  local path="$1"
-  api_request 15 -f "${RECOVERY_API}${path}"
-}
-
-# Sends a GET request to the API, and prints the response as filtered by a jq program. If jq fails or prints nothing,
-# logs the reason and returns 22, which is curl's status for an HTTP error.
-api_query() {
-  local path="$1" jq_arguments=("${@:2}")
-  local body result status=0
-  body=$(api_get "${path}") || return
-  result=$(jq "${jq_arguments[@]}" <<<"${body}" 2>&1) || status=$?
-  if ! has_valid_answer '^[25] .*(jq: error \(at|parse error)|^1 .*(null|false)$|^4 $' "${status}" "${result}"; then
-    if ((status > 128)); then return "${status}"; fi
-    printf '%s\n' "${result}" >&2
-    return 1
-  fi
-  if ((status != 0)) || [[ -z "${result}" ]]; then
-    debug "Unexpected response to GET ${path}${result:+: ${result}}"
-    return 22
-  fi
-  printf '%s\n' "${result}"
-}
-
-# Prints the state of the API at a URL: serving, uninitialized (it belongs to no cluster yet), or silent (any other
-# answer, or none). /v1/version is not used for this, because it answers even without data or quorum.
-probe_api() {
-  local url="$1" seconds="${2:-5}"
-  local http_status
-  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || is_http_or_network_error \
-    || return
-  case "${http_status}" in
-    200) echo serving ;;
-    409) echo uninitialized ;;
-    *) echo silent ;;
-  esac
-}
-
-# Reads the list of hosts from the API, or fails. Sets HOST_RECORDS (the list as JSON), REGISTERED_HOSTS (the host IDs)
-# and HOST_STATES (a line ID STATE ORCHESTRATOR_ID ADDRESS... for each host).
-read_host_records() {
-  local answer
-  answer=$(api_query /v1/hosts -rc '.hosts | arrays
-    | ., (.[] | "\(.id) \(.status.state) \(.cohort.member_id) \(.peer_addresses // [] | join(" "))")') || return
-  # shellcheck disable=SC2034  # not every script reads HOST_RECORDS
-  HOST_RECORDS="${answer%%$'\n'*}" HOST_STATES=$(sed 1d <<<"${answer}") || abort
-  # shellcheck disable=SC2034  # not every script reads REGISTERED_HOSTS
-  REGISTERED_HOSTS=$(cut -d ' ' -f 1 <<<"${HOST_STATES}") || abort
-  detect_new_server_addresses "${HOST_STATES}"
-}
-
-# Like read_host_records, but exits with an error if the API does not answer.
-load_host_records() {
-  if ! read_host_records; then
-    die_timed_out "could not read the hosts from the API at ${RECOVERY_API}" \
-      "run this script again in a minute; if the API stays down, run on ${RECOVERY_HOST}: bash recover.sh"
-  fi
-  debug "Registered hosts: ${REGISTERED_HOSTS//$'\n'/ }"
-}
-
-# Prints the Swarm node ID in a host's record in the Control Plane, or nothing.
-get_registered_swarm_node_id() {
-  local host="$1"
-  awk -v host="${host}" '$1 == host "" && $3 != "null" { print $3 }' <<<"${HOST_STATES}"
-}
-
-# Succeeds if the Control Plane has a record of the host.
-is_registered() {
-  local host="$1"
-  is_listed "${host}" "${REGISTERED_HOSTS}"
-}
-
-# Prints a field of a host's record in the Control Plane, given as a jq path, or nothing.
-get_host_field() {
-  local host="$1" path="$2"
-  jq -r --arg id "${host}" ".[] | select(.id == \$id) | ${path} // empty" <<<"${HOST_RECORDS}"
-}
-
-# Exits unless this host's clock is within 15 s of the recovery host's. At a difference of 30 s, the Control Plane would
-# list this host as unreachable.
-require_synchronized_clock() {
-  local header remote_time local_time skew
-  header=$(api_request 5 -o /dev/null -D - "${RECOVERY_API}/v1/version" | sed -n 's/\r$//; s/^[Dd]ate: //p') \
-    || header=''
-  if [[ -z "${header}" ]]; then
-    die 75 "could not compare clocks: no time from the API at ${RECOVERY_API}" 'run this script again in a minute'
-  fi
-  remote_time=$(date -d "${header}" +%s)
-  local_time=$(date +%s)
-  skew=$((remote_time - local_time))
-  if ((${skew#-} > 15)); then
-    die 78 "the clocks of ${HOST} and ${RECOVERY_HOST} differ by ${skew#-} s" \
-      'synchronize the two clocks, then run this script again'
-  fi
-}
-
-# Exits unless this machine has the certificate files for calling the API. An API without TLS needs none.
-require_api_certificates() {
-  local argument
-  for argument in "${API_TLS[@]}"; do
-    if [[ "${argument}" == /* && ! -s "${argument}" && ! -s "${SCRATCH}/backup/files${argument}" ]]; then
-      die 78 "${argument}, which is needed to call the API, is missing" 'copy that file to this machine'
-    fi
-  done
-}
-
-# ==== 4. Service ======================================================================================================
-
-# == credentials.sh
-
-# Exits unless the etcd credentials in the data directory, or in an extracted backup, are this host's own. Exports the
-# credentials for etcdctl.
-require_own_etcd_credentials() {
-  local directory="$1" fix="$2"
-  local damage
-  damage=$(describe_damaged_credentials "${directory}")
-  if [[ -n "${damage}" ]]; then
-    require_intact_ca_certificate "${directory}"
-    die 78 "${damage}" "${fix}"
-  elif ! load_credentials "${directory}"; then
-    die 78 "${directory}/generated.config.json is missing or has no etcd credentials" "${fix}"
-  fi
-  if [[ "${ETCDCTL_USER%%:*}" != "host-${HOST}" ]]; then
-    die 78 "${directory} belongs to etcd user ${ETCDCTL_USER%%:*}, not host-${HOST}" \
-      "run this script on ${HOST}, with its own data directory"
-  fi
-}
-
-# Prints an error message if any credential file in a data directory is empty or truncated. The Control Plane does not
-# fsync these files, so a power cut soon after the host has joined can damage them.
-describe_damaged_credentials() {
-  local directory="$1"
-  local damaged
-  damaged=$(list_damaged_credential_files "${directory}") || return
-  if [[ -z "${damaged}" ]]; then return 0; fi
-  echo "the credentials in ${directory} are empty or incomplete (${damaged}), so the Control Plane cannot start here. A power cut soon after a join can cause this"
-}
-
-# Exits if ca.crt is the only damaged credential file. That case has a simple fix: copy the file from any other host.
-require_intact_ca_certificate() {
-  local directory="$1"
-  local damaged
-  damaged=$(list_damaged_credential_files "${directory}")
-  if [[ "${damaged}" == 'ca.crt' ]]; then
-    die 78 "${directory}/certificates/ca.crt is empty or incomplete" \
-      'copy certificates/ca.crt from another host of the cluster or from a backup archive, then run this script again'
-  fi
-}
-
-# Prints the names of the empty or truncated credential files in a data directory, separated by commas.
-list_damaged_credential_files() {
-  local directory="$1"
-  local file damaged=''
-  if ! has_generated_config "${directory}"; then return 0; fi
-  if is_file_truncated "${directory}/generated.config.json" '\}[[:space:]]*$'; then damaged='generated.config.json'; fi
-  for file in "${directory}"/certificates/{ca.crt,etcd-{user,server}.{crt,key}}; do
-    if is_file_truncated "${file}" '-----END [A-Z0-9 ]+-----'; then damaged+="${damaged:+, }${file##*/}"; fi
-  done
-  echo "${damaged}"
-}
-
-# Succeeds if a file is readable but cut short, which means that it lacks the given ending (a regular expression).
-is_file_truncated() {
-  local file="$1" ending="$2"
-  local text
-  [[ -r "${file}" ]] || return
-  IFS= read -rd '' text <"${file}" || true # stops at a NUL byte, which a power cut can leave in a file
-  [[ ! "${text}" =~ ${ending} ]]
-}
-
-# Exports the etcd credentials from a data directory for etcdctl. The password goes into the environment, because any
-# user can read a command line.
-load_credentials() {
-  local directory="$1"
-  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
-  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
-  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
-  export ETCDCTL_USER=''
-  if [[ ! -r "${directory}/generated.config.json" ]]; then return 1; fi
-  ETCDCTL_USER=$(jq -Rsr 'fromjson? | objects | select(.etcd_username and .etcd_password)
-    | "\(.etcd_username):\(.etcd_password)"' "${directory}/generated.config.json") || abort
-  [[ -n "${ETCDCTL_USER}" ]]
-}
-
-# ==== 5. State ========================================================================================================
-
-# == run-directory.sh
-
-# Succeeds if the named file exists in RUN_DIR. To learn how far a recovery has come, use get_recovery_state instead.
-has_recovery_file() {
-  local name="$1"
-  [[ -e "${RUN_DIR}/${name}" ]]
-}
-
-# Tells the operator that this script has nothing left to do, and exits with status 0.
-exit_already_done() {
-  if [[ -n "${PLAN_SCRATCH:-}" ]]; then exit 0; fi # the calling phase prints the message
-  if is_run_by_recover_sh; then info 'Already done'; else info "Already done. Next: ${NEXT}"; fi
-  exit 0
-}
-
-# Succeeds if this bundle may continue the recovery with the given ID. The recovery must have begun on RECOVERY_HOST,
-# with this bundle or with one that differs only in its timeouts. Such bundles have different IDs (PLAN), so they are
-# recognized by PLAN_FAMILY: a digest that ignores timeouts, and is part of every new recovery ID.
-is_recovery_of_this_bundle() {
-  local recovery_id="$1"
-  [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ ]] \
-    || [[ "${recovery_id}" =~ ^"${CLUSTER}-${RECOVERY_HOST}"-[0-9a-f]+-[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
-}
-
-# Succeeds if the recovery with the given ID was begun with another bundle, whichever its recovery host is.
-is_recovery_of_other_bundle() {
-  local recovery_id="$1"
-  [[ -n "${recovery_id}" && "${recovery_id}" != *-"${RUN_DIGEST}"-* && "${recovery_id}" != *."${PLAN_FAMILY}"* ]]
-}
-
-# Prints how the operator can recognize the bundle that began a recovery. The argument is the recovery's name or ID.
-describe_bundle_of_recovery() {
-  local without_number="${1%-*}"
-  echo "the bundle whose recover.sh contains ${without_number##*-}"
-}
-
-# Exits unless any rollback that was begun on this host has finished.
-require_no_partial_rollback() {
-  if is_recovery_in_state rolling-back; then
-    die 78 'a rollback was interrupted on this host' 'finish it: run rollback.sh again'
-  fi
-}
-
-# Succeeds if RUN_DIR belongs to the recovery RECOVERY_ID, and that recovery has not been abandoned.
-is_recovery_dir_current() {
-  has_recovery_file id && [[ "$(<"${RUN_DIR}/id")" == "${RECOVERY_ID}" ]] && ! is_recovery_abandoned
-}
-
-# Succeeds if the start guard lets this host's Control Plane start. The guard requires the directory joined/RECOVERY_ID,
-# which a server with old etcd data lacks. That directory is outside RUN_DIR, so that deleting RUN_DIR to free space
-# does not block the Control Plane.
-is_service_start_allowed() { [[ -d "plan-recovery/joined/${RECOVERY_ID}" ]]; }
-
-# Prints the ID of the recovery that restored this cluster, which is stored in the etcd key plan-recovery.
-get_recovery_id_from_etcd() { etcdctl_timed get --print-value-only plan-recovery; }
-
-# Exits unless etcd answers, accepts this host's certificate and password, and was restored with this bundle. Sets
-# RECOVERY_ID and RUN_DIR from the ID that phase 4 has written to etcd.
-require_restored_cluster() {
-  local bundle finish="finish phases 1 to 4 first: on ${RECOVERY_HOST}, run bash recover.sh"
-  export ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}"
-  if ! is_listening "${RECOVERY_ETCD}"; then die 75 "etcd at ${RECOVERY_ETCD} does not answer" "${finish}"; fi
-  if ! { RECOVERY_ID=$(get_recovery_id_from_etcd); } 2>"${SCRATCH}/error"; then
-    require_no_login_or_tls_error "$(<"${SCRATCH}/error")"
-    die 75 "etcd at ${RECOVERY_ETCD} does not answer" "run this script again in a minute, or ${finish}"
-  fi
-  if is_recovery_of_other_bundle "${RECOVERY_ID}"; then
-    bundle=$(describe_bundle_of_recovery "${RECOVERY_ID}")
-    finish="to continue its latest recovery, use ${bundle}. For a new recovery, ${finish}"
-  fi
-  if ! is_recovery_of_this_bundle "${RECOVERY_ID}"; then
-    die 78 "the cluster at ${RECOVERY_ETCD} was not restored with this bundle" \
-      "${finish}. If another server is the recovery host, run recover.sh there. If quorum was never lost, just start the hosts that are down"
-  fi
-  RUN_DIR="plan-recovery/${RECOVERY_ID%.*}"
-  require_matching_recovery_number
-}
-
-# Exits with specific advice if an error from etcdctl shows a rejected password or a failed TLS handshake.
-require_no_login_or_tls_error() {
-  local error="$1"
-  if is_login_denied "${error}"; then
-    die 78 "the cluster rejects ${HOST}'s password: authentication failed" "${REJOIN_ADVICE}"
-  elif [[ "${error}" =~ tls:\ [^\"\\]* ]]; then
-    die 78 "the TLS handshake with ${RECOVERY_ETCD} failed: ${BASH_REMATCH[0]}" \
-      "correct the clock (date). If the clock is right and the certificates are damaged, ${REJOIN_ADVICE}"
-  fi
-}
-
-# Exits if --incident names a different recovery than the one in RUN_DIR.
-require_matching_recovery_number() {
-  local number="${RUN_DIR##*-}"
-  if [[ "${OPTIONS[--incident]:-${number}}" != "${number}" ]]; then
-    die 78 "the latest recovery is number ${number}, not ${OPTIONS[--incident]}" 'leave out --incident'
-  fi
-}
-
-# ==== 3. Cluster ======================================================================================================
-
-# == etcd-client.sh
-
-# Runs etcdctl with the default timeout.
-etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
-
-# Runs etcdctl with a timeout in seconds. On failure, saves etcdctl's arguments and the calling line numbers in a file.
-# exit_after_failed_query uses that file to name the failed request.
-etcdctl_within() {
-  local seconds="$1"
-  local limit status=0
-  seconds=$(add_time_for_name_lookup "${seconds}") || return
-  limit="$((seconds * ${WAIT_FACTOR:-1}))s"
-  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${limit}" --command-timeout "${limit}" "${@:2}" || status=$?
-  if ((status != 0)) && [[ -n "${SCRATCH:-}" ]]; then
-    printf '%s\n' "${BASH_LINENO[*]}" "${*:2}" >"${SCRATCH}/failed-etcd-request"
-  fi
+# ==== 1. Base =========================================================================================================
+
+# == child-scripts.sh
+# Some jobs, such as promotion and row repair, are scripts of their own, which other scripts start as one of their steps.
+
+# Runs another recovery script under this script's lock, and returns its exit status. The child runs in the background,
+# because bash delays signal handlers during a foreground command. The argument `name` is used for the child's PID file,
+# so that parallel children do not share a file.
+# Changes for its caller: starts the given script.
+run_child_script() {
+  local name="$1" script="$2" arguments=("${@:3}")
+  local pid_file="${SHARED_SCRATCH}/child-script.${name}" status=0
+  if ! is_complete_script "${script}"; then die 69 "${script} is missing or incomplete" 'copy the reviewed bundle again'; fi
+  PLAN_LOCK_FD="${LOCK_FD}" bash "${script}" "${arguments[@]}" <&0 &
+  echo "$!" >"${pid_file}"
+  wait "$!" || status=$?
+  rm -f -- "${pid_file}" || abort
+  if ((status == 137)); then die 75 "${script##*/} was killed, and could not finish" 'run this script again'; fi
   return "${status}"
 }
 
-# Adds 10 s to a timeout if etcdctl's endpoint is a host name. The name lookup counts towards etcdctl's timeout, and
-# takes 5 s for each dead name server.
-add_time_for_name_lookup() {
-  local seconds="$1"
-  if [[ "${ETCDCTL_ENDPOINTS:-}" =~ //[0-9.-]*[A-Za-z][^/:]*:[0-9]+$ ]]; then seconds=$((seconds + 10)); fi
-  echo "${seconds}"
+# Runs another script of this bundle, and exits if it fails. Passes on common options such as --verbose.
+# Changes for its caller: starts the given script.
+run_bundle_script() {
+  local name="${1##*/}" script="${SELF%/*/*}/$1" arguments=("${@:2}")
+  local given status=0
+  local -a options=()
+  given=$(list_given_options --address --moved --incident --verbose --wait-factor)
+  if [[ -n "${given}" ]]; then mapfile -t options <<<"${given}"; fi
+  EXIT_HOOKS+=(stop_child_scripts)
+  run_child_script "${name%.sh}" "${script}" "${arguments[@]}" "${options[@]}" || status=$?
+  # Status 3 is a success: the dry run has passed. On a failure, exit silently, as the child has printed its own error.
+  if ((status != 0 && status != 3)); then exit "$((status == 1 ? 70 : status))"; fi
 }
 
-# Prints ID, PEER_URL, `voter` or `learner`, and NAME for each etcd member. A member that has never started has no name,
-# and is listed as a learner. This parses etcdctl's text output rather than JSON, because jq rounds 64-bit IDs.
-get_etcd_members() {
-  etcdctl_timed member list \
-    | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
-}
-
-# Prints the names of etcd's voting members.
-get_voters() { get_etcd_members | awk '$3 == "voter" { print $4 }' | sort; }
-
-# Prints the etcd members that have a server's name or peer URL, in the format of get_etcd_members.
-get_etcd_members_of_host() {
-  local host="$1"
-  get_etcd_members | awk -v name="${host}" -v url="${PEER_URL_OF["${host}"]}" \
-    '$4 == name "" || index("," $2 ",", "," url ",")'
-}
-
-# Prints a server's role in the etcd cluster: voter, learner or absent.
-probe_etcd_member_role() {
-  local host="$1"
-  local entry role
-  entry=$(get_etcd_members_of_host "${host}" 2>/dev/null) || return
-  read -r _ _ role _ <<<"${entry}"
-  echo "${role:-absent}"
-}
-
-# == etcd-server.sh
-
-# Succeeds if an error from etcdctl means a wrong user or password. The text has to be matched, because etcdctl has no
-# separate exit status for that.
-is_login_denied() {
-  local error="$1"
-  [[ "${error}" == *'authentication failed'* ]]
-}
-
-# ==== 5. State ========================================================================================================
-
-# == progress.sh
-# Works out how far a recovery has come on this host, from its record of finished steps.
-# Two facts count even if the record lacks them: the original data has been set aside, and the start guard is open. A
-# power cut can come between a change and its line in the record, and the record may have been deleted by accident.
-
-# Prints the state of the recovery in a directory. That is its stage (see get_recovery_stage), or one of these:
-#   quorum-intact   the recovery only replaces hosts of a cluster that has kept its quorum, so nothing was restored
-#   superseded      a later recovery has begun
-#   rolling-back    a rollback has begun
-#   rolled-back     the rollback has finished
-get_recovery_state() {
-  local RUN_DIR="$1"
-  local -A RECORDED
-  load_step_record || return
-  if [[ -n "${RECORDED['quorum-intact']:-}" ]]; then
-    echo quorum-intact
-  elif [[ -n "${RECORDED[superseded]:-}" ]]; then
-    echo superseded
-  elif [[ -n "${RECORDED[undo]:-}" || "${RUN_DIR##*/}" == *.undone* ]]; then
-    echo rolled-back
-  elif [[ -e "${RUN_DIR}/undone" ]]; then
-    echo rolling-back
-  else
-    get_recovery_stage "${RUN_DIR}"
-  fi
-}
-
-# Prints the furthest stage that the recovery in a directory has reached, even if it was rolled back or superseded.
-#   on the recovery host   none, begun, restored, started (the restored cluster may have accepted writes), finished
-#   on any other host      none, begun, cleared (the host has set its old etcd data aside), rejoined
-get_recovery_stage() {
-  local RUN_DIR="$1"
-  local -A RECORDED
-  load_step_record || return
-  if [[ -n "${RECORDED[verify]:-}" ]]; then
-    echo finished
-  elif [[ -n "${RECORDED[started]:-}${RECORDED[start]:-}" ]] || has_allowed_restored_etcd_start "${RUN_DIR}"; then
-    echo started
-  elif [[ -n "${RECORDED[reattach]:-}${RECORDED[join]:-}" ]] \
-    || [[ -n "${RECORDED['client-clear']:-}${RECORDED['client-restart']:-}" ]]; then
-    echo rejoined
-  elif [[ -n "${RECORDED[cleared]:-}" ]]; then
-    echo cleared
-  elif [[ -n "${RECORDED[restore]:-}${RECORDED[rewrite]:-}" || -e "${RUN_DIR}/before/etcd" ]]; then
-    echo restored
-  elif [[ -n "${RECORDED[prepare]:-}" ]] || has_any_file "${RUN_DIR}"/{id,before}; then
-    echo begun
-  else
-    echo none
-  fi
-}
-
-# Succeeds if this is the recovery host, and phase 4 has allowed its Control Plane to start. Two things must exist:
-#   joined/RECOVERY_ID   the directory that the start guard requires. Phase 4 creates it, but so does a rejoining host
-#   source               a file that only the recovery host has
-has_allowed_restored_etcd_start() {
-  local directory="$1"
-  [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
-}
-
-# Succeeds if the recovery in RUN_DIR is in one of these states.
-is_recovery_in_state() {
-  local state
-  state=$(get_recovery_state "${RUN_DIR}") || abort
-  is_one_of "${state}" "$@"
-}
-
-# Succeeds if the recovery in RUN_DIR cannot be continued: it was rolled back or superseded, or restored nothing.
-is_recovery_abandoned() { is_recovery_in_state rolling-back rolled-back superseded quorum-intact; }
-
-# Succeeds if the furthest stage that the current recovery has reached, such as `restored`, is one of the arguments.
-has_recovery_stage() {
-  local stage
-  stage=$(get_recovery_stage "${RUN_DIR}") || abort
-  is_one_of "${stage}" "$@"
-}
-
-# == steps.sh
-
-# Reads the record in RUN_DIR into RECORDED, which maps each step to `TIME [RESULT]`. The caller declares that array.
-load_step_record() {
-  local name='' entry
-  RECORDED=()
-  load_steps_of_earlier_release || return
-  if [[ ! -e "${RUN_DIR}/steps" ]]; then return 0; fi
-  # bash takes a read error for the end of the file, so cat has to tell the two apart.
-  if ! read -r _ 2>/dev/null <"${RUN_DIR}/steps"; then cat -- "${RUN_DIR}/steps" >/dev/null || return; fi
-  while read -r name entry || [[ -n "${name}" ]]; do
-    case "${entry}" in
-      '') ;; # a power cut has torn this line
-      [0-9]*) RECORDED["${name}"]="${entry}" ;;
-      *) RECORDED["${name}"]='' ;;
-    esac
-  done <"${RUN_DIR}/steps"
-}
-
-# Earlier releases left one file for each step, such as 05-remove-host-2-on-host-1.sh.done. Adds those steps to RECORDED.
-load_steps_of_earlier_release() {
-  local file name
-  local -A new_name_of=([clear]='client-clear' [restart]='client-restart' ['start-clients']='clients'
-    [returned]='reattach' [closed]='verify')
-  for file in "${RUN_DIR}"/{*.sh.done,started,cleared,joining,returned,closed,superseded,quorum-intact} \
-    "${RUN_DIR}"/{new-machine,new-node,deploying,from-backup}; do
-    if [[ ! -e "${file}" ]]; then continue; fi
-    name="${file##*/}"
-    if [[ "${name}" =~ ^([0-9]+-)?(.+)-on-"${HOST:-}"\.sh\.done$ ]]; then name="${BASH_REMATCH[2]}"; fi
-    RECORDED["${new_name_of["${name}"]:-${name}}"]=$(get_modification_time "${file}") || return
+# Stops the child scripts and waits for them, so that no child makes a change after this script has exited.
+# Trusted: it signals only processes that this script has started.
+stop_child_scripts() {
+  local pid_file pid
+  for pid_file in "${SCRATCH}"/child-script.*; do
+    if ! read -r pid <"${pid_file}" || ! kill "${pid}"; then continue; fi
+    wait_for_process "${DEADLINE_FRESH}" "${pid}"
   done
 }
 
-# ==== 2. Addresses ====================================================================================================
+# == heartbeat.sh
+# Prints "Still working" whenever a script has printed nothing for a while, so that it does not appear to hang.
 
-# == new-addresses.sh
-
-# Updates the address variables of hosts whose IP address has changed. Reads the file plan-recovery/addresses, and then
-# the options --moved and --address, which override it. The file comes from the first given data directory that has it.
-load_new_addresses() {
-  local directory host former address move
-  local moves="${OPTIONS[--moved]:-}"
-  declare -gA FORMER_ADDRESS_OF=()
-  for directory in "$@"; do
-    if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
-    while read -r host former address; do
-      # Apply a saved move only if the inventory still has the old address. Otherwise the bundle is newer than the move.
-      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then set_host_address "${host}" "${address}"; fi
-    done <"${directory}/plan-recovery/addresses"
-    break
-  done
-  # shellcheck disable=SC2034  # only the scripts that save address changes read it
-  SAVED_ADDRESS_CHANGES=$(if has_any_address_changed; then list_address_changes; fi)
-  if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
-  for move in ${moves//,/ }; do
-    require_valid_new_address "${move%%=*}" "${move#*=}"
-    set_host_address "${move%%=*}" "${move#*=}"
-  done
-}
-
-require_valid_new_address() {
-  local host="$1" address="$2"
-  local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
-  if [[ -z "${known}" ]]; then
-    die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
-  elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
-    die 64 "${address} is not an IP address that other hosts can reach" "to list the addresses of ${host}, run there: ip -o address"
-  elif ! is_ip_address "${known%% *}"; then
-    die 64 "the inventory has a host name for ${host} (${known%% *}), not an IP address" \
-      "make that name resolve to ${address}, and leave ${host} out of --address and --moved"
-  elif ! is_same_ip_version "${address}" "${known%% *}"; then
-    die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
-  fi
-  # Reject an address of another machine. Two hosts with the same old address run on one machine, so they may share the
-  # new address too.
-  machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
-  for other in "${!ADDRESSES_OF[@]}"; do
-    other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
-    if [[ "${other_machine}" != "${machine}" ]] && is_listed "${address}" "${other_machine} ${ADDRESSES_OF["${other}"]}"; then
-      die 78 "${address} is, or was, the address of ${other}" "give ${host} an address of its own"
+# Prints "Still working" after every 15 s of silence. Reads events from standard input: `output` resets the timer,
+# `step TITLE` names a step that is not on the screen, and `question PID` pauses the notices during a prompt. If the SSH
+# session drops during a prompt, this kills the prompting process, so that the script releases its lock.
+# Trusted: it signals only the process of this script that waits at a prompt.
+print_still_working_notices() {
+  local event last='output' step='' silent=0 status
+  while kill -0 "$$"; do
+    status=0
+    read -rt 15 event || status=$?
+    if ((status == 0)) && [[ "${event}" == 'step '* ]]; then
+      step=": ${event#step }"
+    elif ((status == 0)); then
+      last="${event}" silent=0
+    elif ((status <= 128)); then
+      break # the script has exited
+    elif [[ "${last}" == 'output' ]] && kill -0 "$$"; then
+      silent=$((silent + 15))
+      print_line "Still working (${silent} s)${step}"
+    elif [[ "${last}" == 'question '* ]] && has_session_dropped; then
+      kill "${last#question }" || true
     fi
   done
 }
 
-# Replaces a host's address in every variable that contains it, and remembers the former address. Variables that this
-# script does not define are skipped.
-set_host_address() {
-  local host="$1" address="$2"
-  local current="${ADDRESSES_OF["${host}"]%% *}" name
-  local -a names=()
-  for name in ADDRESSES_OF API_URL_OF CLIENT_URL_OF PEER_URL_OF; do
-    if declare -p "${name}" &>/dev/null; then names+=("${name}[${host}]"); fi
-  done
-  if [[ "${host}" == "${HOST:-}" ]]; then names+=(ADDRESS API_URL CLIENT_URL PEER_URL); fi
-  if [[ "${host}" == "${RECOVERY_HOST:-}" ]]; then names+=(RECOVERY_{API,ETCD,MANAGER}); fi
-  for name in "${names[@]}"; do
-    if [[ -n "${!name:-}" ]]; then printf -v "${name}" '%s' "${!name/"${current}"/${address}}"; fi
-  done
-  FORMER_ADDRESS_OF["${host}"]="${FORMER_ADDRESS_OF["${host}"]:-${current}}"
-  if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
-}
+# == tools.sh
 
-# Updates the addresses of the other servers that have moved, using the API's list of hosts. For an unhealthy server,
-# the API may still list the old address, so a move that is already known takes precedence.
-detect_new_server_addresses() {
-  local host_states="$1"
-  local host state addresses known
-  while read -r host state _ addresses; do
-    if is_one_of "${host}" "${HOST}" "${RECOVERY_HOST}" || ! is_one_of "${host}" "${SERVERS[@]}"; then continue; fi
-    if has_moved "${host}" && [[ "${state}" != 'healthy' ]]; then continue; fi
-    known="${ADDRESSES_OF["${host}"]}"
-    if are_new_addresses "${addresses}" "${known}"; then set_host_address "${host}" "${addresses%% *}"; fi
-  done <<<"${host_states}"
-}
+# Puts the tools that ship in the bundle first in PATH, after verifying their checksums, and sets BUNDLED_TOOLS_DIR.
+# Trusted: it puts only the reviewed tools in PATH.
+use_bundled_tools() {
+  local architecture expected folder
+  if ((${#BUNDLED_TOOLS[@]} == 0)); then return; fi
+  architecture=$(uname -m)
+  architecture="${architecture/#x86_64/amd64}"
+  architecture="${architecture/#aarch64/arm64}"
+  expected=$(printf '%s\n' "${BUNDLED_TOOLS[@]}" | grep "  ${architecture}/") || expected=''
 
-# Succeeds if a host reports only IP addresses, and none of them is in the list `known`. Fails for a host that uses a
-# DNS name, because the name stays valid when the IP address changes.
-are_new_addresses() {
-  local addresses="$1" known="$2"
-  local address
-  for address in ${addresses}; do
-    if is_listed "${address}" "${known}" || ! is_ip_address "${address}"; then return 1; fi
-  done
-  [[ -n "${addresses}" ]] && is_ip_address "${known%% *}" && is_same_ip_version "${addresses%% *}" "${known%% *}"
-}
-
-# Saves the known address changes in plan-recovery/addresses, for later scripts.
-record_new_addresses() {
-  local moves
-  if ! has_any_address_changed && [[ -z "${SAVED_ADDRESS_CHANGES}" ]]; then return 0; fi
-  moves=$(list_address_changes)
-  if [[ "${moves}" != "${SAVED_ADDRESS_CHANGES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
-}
-
-# Succeeds if a host's IP address differs from the inventory's.
-has_moved() {
-  local host="$1"
-  [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
-}
-
-# Succeeds if this host's certificates and configuration may have an old IP address: the host has moved, or --address is
-# given. --address counts even if it matches the inventory, because the inventory may be newer than those files.
-has_own_address_changed() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
-
-# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host whose IP address differs from the one in the inventory.
-list_address_changes() {
-  local moved_host
-  for moved_host in "${!FORMER_ADDRESS_OF[@]}"; do
-    echo "${moved_host} ${FORMER_ADDRESS_OF["${moved_host}"]} ${ADDRESSES_OF["${moved_host}"]%% *}"
-  done | sort
-}
-
-# ==== 10. Databases ===================================================================================================
-
-# == relocation.sh
-
-# Exits unless this host, if it has moved, has an address that no other host uses. Another host may have taken the new
-# address, by moving there or by joining the cluster with it.
-require_new_address_unused() {
-  local owner
-  if ! has_moved "${HOST}"; then return 0; fi
-  owner=$(jq -r --arg host "${HOST}" --arg address "${ADDRESS}" \
-    'first(.[] | select(.id != $host and IN(.peer_addresses[]?; $address)).id)' <<<"${HOST_RECORDS}")
-  if [[ -n "${owner}" && "${FORMER_ADDRESS_OF["${owner}"]:-}" != "${FORMER_ADDRESS_OF["${HOST}"]}" ]]; then
-    die 78 "${ADDRESS} is already the address of ${owner}" "give ${HOST} an address of its own"
-  fi
-}
-
-# ==== 13. Hosts =======================================================================================================
-
-# == join.sh
-
-# Succeeds if the restored cluster lists a host as healthy, and that host serves the API.
-has_joined() {
-  local host="$1" api_url="$2"
-  local api_state
-  [[ $'\n'"${HOST_STATES}" == *$'\n'"${host} healthy "* ]] || return
-  api_state=$(probe_api "${api_url}") || abort
-  [[ "${api_state}" == 'serving' ]]
-}
-
-report_split_brain() {
-  local host="$1"
-  record_event split-brain hosts="${host}"
-  warn "split brain: ${host} is serving the old cluster. Finish bash recover.sh there, or power it off now"
-  report_data_loss 'Data loss' "whatever the old cluster accepted on ${host}. Those changes remain in the etcd/ directory that is set aside there"
-}
-
-# ==== 5. State ========================================================================================================
-
-# == set-aside.sh
-
-is_original_etcd_moved_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
-
-# ==== 6. Quorum =======================================================================================================
-# Decides whether quorum is lost. A recovery never begins beside a cluster that can elect a leader. A server that does
-# not answer may only be cut off, so it does not count as lost unless the operator confirms that it is fenced.
-
-# == old-cluster.sh
-# The old cluster can run without this host: behind a network partition, or when its servers boot again. Patroni may
-# then promote a replica there, and this host's etcd data would not show that promotion.
-
-# Detects split brain, by probing the servers outside the restored cluster. The arguments are the restored cluster's
-# voting members and a connection timeout. Prints `HOST serving` for a server that has a leader, and so runs the old
-# cluster. Prints `HOST unknown` for a server that may have a leader.
-probe_old_cluster() {
-  local voters="$1" seconds="$2"
-  local host state answers found outsiders=''
-  for host in "${SERVERS[@]}"; do
-    if ! is_listed "${host}" "${voters}"; then outsiders+=" ${host}"; fi
-  done
-  answers=$(query_each_in_parallel "${outsiders}" describe_server "${seconds}" | sed '/ unreachable$/d')
-  if [[ -z "${answers}" ]]; then return 0; fi
-  found=$(jq_find_old_cluster -Rnr --arg voters "${voters}" <<<"${answers}")
-  if [[ -z "${found}" ]]; then return 0; fi
-  voters=$(list_voting_members | cut -d ' ' -f 1) # a host may have joined just now
-  while read -r host state; do
-    if ! is_listed "${host}" "${voters}"; then echo "${host} ${state}"; fi
-  done <<<"${found}"
-}
-
-# Reads the output of probe_old_cluster, and prints the servers that are in the given state, separated by spaces.
-select_servers_in_state() {
-  local state="$1"
-  sed -n "s/ ${state}\$//p" | paste -sd ' '
-}
-
-# ==== 3. Cluster ======================================================================================================
-
-# == members.sh
-
-# Calls one of etcd's HTTP endpoints. These work without quorum, because they need only a client certificate. etcdctl
-# fails without quorum, because it must log in, and a login needs quorum.
-etcd_http_request() {
-  local seconds="$1"
-  http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
-}
-
-# Asks the etcd member at a client URL whether it has a leader. Prints yes, no, or silent if there is no usable answer.
-probe_etcd_has_leader() {
-  local client_url="$1" seconds="${2:-2}"
-  local health
-  health=$(etcd_http_request "${seconds}" "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") \
-    || is_http_or_network_error || return
-  case "${health}" in
-    *'"health":"true"'*) echo yes ;;
-    *'RAFT NO LEADER'*) echo no ;;
-    *) echo silent ;;
-  esac
-}
-
-# Prints the voting members that an etcd member knows of, separated by commas. This asks the peer port, which answers
-# even without a leader.
-get_known_voters() {
-  local peer_url="$1" seconds="${2:-5}"
-  etcd_http_request "${seconds}" --http1.1 "${peer_url}/members" \
-    | jq -ner 'input | map(select(.isLearner | not) | .name // "" | sub("^$"; "(unstarted)"))
-        | select(length > 0) | join(",")' 2>/dev/null
-}
-
-# Prints an etcd member's current revision, read from its /metrics endpoint.
-get_revision_from_metrics() {
-  local client_url="$1" seconds="${2:-5}"
-  etcd_http_request "${seconds}" "${client_url}/metrics" \
-    | awk '$1 == "etcd_debugging_mvcc_current_revision" { printf "%.0f\n", $2; found = 1 } END { exit !found }'
-}
-
-# Prints an etcd member's revision, read from its peer port. This works even if the member has had no leader since it
-# started. Its client port does not answer in that state.
-get_revision_from_peer_port() {
-  local peer_url="$1" seconds="${2:-${DEADLINE_ETCD}}"
-  etcd_http_request "${seconds}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
-    | jq -ne 'input.header.revision | numbers' 2>/dev/null
-}
-
-# Prints the state of a server, from the first of its addresses that answers:
-#   serving                          it has a leader
-#   running REVISION VOTERS LEADER   its etcd answers, but shows no leader. REVISION may be `unknown`. LEADER is `no`
-#                                    if etcd reported "no leader", or `silent` if only its peer port answers
-#   uninitialized                    it has no data
-#   unreachable                      no port accepts a connection, which does not prove that it is off
-#   unknown                          a port is open, but there is no usable answer
-# The default connection timeout, 1.3 s, leaves time for TCP to retransmit one lost packet.
-probe_server() {
-  local host="$1" seconds="${2:-1.3}"
-  local addresses="${ADDRESSES_OF["${host}"]}" address api_url client_url peer_url listening
-  # If this host's IP address has changed, its certificate may not cover the new one yet, so probe it on loopback.
-  if [[ "${host}" == "${HOST}" ]] && has_own_address_changed; then addresses='127.0.0.1'; fi
-  for address in ${addresses}; do
-    api_url=$(get_url_with_address "${API_URL_OF["${host}"]}" "${address}") || return
-    client_url=$(get_url_with_address "${CLIENT_URL_OF["${host}"]}" "${address}") || return
-    peer_url=$(get_url_with_address "${PEER_URL_OF["${host}"]}" "${address}") || return
-    listening=$(get_listening_endpoints "${seconds}" "${api_url}" "${client_url}" "${peer_url}") || return
-    if [[ -n "${listening}" ]]; then
-      probe_server_at_urls "${api_url}" "${client_url}" "${peer_url}" || return
-      return
+  for folder in "${SELF%/*}"{,/..}; do
+    if [[ -z "${expected}" || ! -f "${folder}/SHA256SUMS" || ! -d "${folder}/tools/${architecture}" ]]; then
+      continue
     fi
-  done
-  echo unreachable
-}
-
-# Does the work of probe_server for one address with an open port. If etcd has not said whether it has a leader, the API
-# is asked too, because it serves only with quorum.
-probe_server_at_urls() {
-  local api_url="$1" client_url="$2" peer_url="$3"
-  local state api_state='silent'
-  state=$(probe_etcd_member "${client_url}" "${peer_url}") || return
-  if [[ "${state}" == 'unknown' || "${state}" == *' silent' ]]; then api_state=$(probe_api "${api_url}" 2) || return; fi
-  case "${api_state}:${state}" in
-    serving:* | uninitialized:unknown) echo "${api_state}" ;;
-    *) echo "${state}" ;;
-  esac
-}
-
-# Prints the state of one etcd member: `serving`, `running ...` or `unknown`, as described for probe_server. Every script
-# of a recovery, and triage.sh, judges a member with this probe. `seconds` optionally limits each request.
-probe_etcd_member() {
-  local client_url="$1" peer_url="$2" seconds="${3:-}"
-  local has_leader voters revision
-  has_leader=$(probe_etcd_has_leader "${client_url}" "${seconds}") || return
-  if [[ "${has_leader}" == 'yes' ]]; then
-    echo serving
-  elif voters=$(get_known_voters "${peer_url}" "${seconds}"); then
-    if [[ "${has_leader}" == 'silent' ]] || ! revision=$(get_revision_from_metrics "${client_url}" "${seconds}"); then
-      revision=$(retry_once get_revision_from_peer_port "${peer_url}" "${seconds}") || revision='unknown'
-    fi
-    echo "running ${revision} ${voters} ${has_leader}"
-  else
-    echo unknown
-  fi
-}
-
-# Probes a server, and prints its name and state on one line, such as `host-2 serving`.
-describe_server() {
-  local seconds="$1" host="$2"
-  printf '%s ' "${host}"
-  probe_server "${host}" "${seconds}"
-}
-
-# ==== 6. Quorum =======================================================================================================
-
-# == find-old-cluster.jq
-
-# Finds the servers that still run the old cluster. Prints `HOST serving` if a server's etcd has a leader,
-# and `HOST unknown` if it may have one. $voters lists the voting members of the restored cluster. The input
-# has one line for each other server, from describe_server.
-jq_find_old_cluster() {
-  jq '
-    # The rule that decides whether quorum is lost, for phases 1 to 4 and triage.sh.
-    # watch.sh has its own version of the rule, and tests check that the two agree.
-    # The input lists every server as {id, state, voters}. `state` is a result of probe_server, or `startable` for a
-    # stopped member with intact data. `voters` is the list of voting members that the server reports, or null.
-
-    # Returns how many members of the input list make a majority.
-    def quorum_size: length / 2 | floor + 1;
-    # Returns the IDs of the servers that are in any of the given states.
-    def ids_in(states): map(select(.state | IN(states)).id);
-
-    # Returns each server'\''s list of voting members, because the servers can disagree. If no server reports a list,
-    # returns the inventory'\''s servers as the only list.
-    def reported_voter_lists: [.[].voters | values] as $lists | if $lists == [] then [map(.id)] else $lists end;
-    # Returns the voting members that are not in the inventory.
-    def list_unknown_voters: (reported_voter_lists | add | unique) - map(.id) - ["(unstarted)"];
-
-    # Counts the voting members that can run. If the servers report different member lists, this uses the list
-    # with the best chance of a majority. A majority in any one list means that quorum is not lost.
-    def count_voters:
-      ids_in("running", "startable") as $can_run
-      | reported_voter_lists
-      | map({total: length, required: quorum_size, available: map(select(IN($can_run[])))}
-        | .missing = .required - (.available | length))
-      | min_by(.missing);
-
-    # Decides whether quorum is lost. Returns the `verdict`, and in `hosts` the servers that it is based on.
-    # The verdict is `lost` only if all of these are true:
-    # - No server reports a leader, and no server'\''s state is `unknown`.
-    # - Every voting member is in the inventory.
-    # - Too few members can run to elect a leader.
-    def assess_quorum:
-      count_voters as $count
-      | if ids_in("serving") != [] then {verdict: "kept", hosts: ids_in("serving")}
-        elif ids_in("unknown") != [] then {verdict: "inconclusive", hosts: ids_in("unknown")}
-        elif list_unknown_voters != [] then {verdict: "unknown-voter", hosts: list_unknown_voters}
-        elif $count.missing <= 0 then {verdict: "electable", hosts: $count.available}
-        else {verdict: "lost", hosts: $count.available} end
-      | . + ($count | {required, missing,
-          tally: "\(.available | length) of \(.total) voting members can run, \(.required) required"});
-    # The rule that detects split brain, for triage.sh, recover.sh, promotions and verification. Include
-    # quorum-rule.jq first. The input is that file'\''s list of servers, with two optional fields: `clusterId`
-    # (etcd'\''s cluster ID), and `reportsNoLeader` (the server has said that it has no leader).
-
-    # Looks for a second etcd cluster besides $cluster. Returns the outside servers that have a leader
-    # (`serving`) or may have one (`unknown`). A server is outside if it has another cluster ID, or is missing
-    # from $cluster.members. Both tests are needed, because --force-new-cluster keeps the cluster ID.
-    # A server that answers only on its peer port may just be slow to show its leader. So it counts as `unknown`
-    # if a majority of its voting members is up.
-    def find_other_cluster($cluster):
-      map(select((.clusterId and $cluster.clusterId and .clusterId != $cluster.clusterId)
-        or ($cluster.members and (.id | IN($cluster.members[]) | not))))
-      | ids_in("serving", "running", "unknown") as $up
-      | def has_majority: (.voters - (.voters - $up) | length) >= (.voters | quorum_size);
-        def may_have_leader: .state == "unknown" or (.state == "running" and (.reportsNoLeader | not) and has_majority);
-      {serving: ids_in("serving"), unknown: map(select(may_have_leader).id)};
-    [inputs | split(" ") as [$id, $state, $_, $reported, $has_leader]
-      | {$id, $state, voters: (($reported // "") / ","), reportsNoLeader: ($has_leader == "no")}]
-    | find_other_cluster({members: [$voters | splits("[ ,\n]")]}) | to_entries[] | "\(.value[]) \(.key)"' "$@"
-}
-
-# ==== 3. Cluster ======================================================================================================
-
-# == voters.sh
-
-# Prints NAME CLIENT_URLS for each voting member. The peer port is tried first, because it needs no login. etcdctl is
-# the fallback, because a client host may be unable to reach the peer port.
-list_voting_members() {
-  local voters
-  voters=$(etcd_http_request 5 --http1.1 "${PEER_URL_OF["${RECOVERY_HOST}"]}/members" \
-    | jq -ner '[input[] | select(.name and (.isLearner | not)) | "\(.name) \(.clientURLs | join(","))"][]' 2>/dev/null) \
-    || voters=$(etcdctl_timed member list | awk -F ', ' '$2 == "started" && $NF == "false" { print $3, $5 }') || return
-  echo "${voters}"
-}
-
-# ==== 4. Service ======================================================================================================
-
-# == swarm/describe-planned-container.jq
-
-# Converts the output of "docker service inspect" to the fields that "docker inspect" would print for its container.
-# A service refers to a volume only by name, so this assumes that the volume is under /var/lib/docker/volumes.
-jq_describe_planned_container() {
-  jq '
-    .[0].Spec.TaskTemplate.ContainerSpec
-    | {
-        Args: (.Command[1:] + .Args),
-        Config: {Env: (.Env // [])},
-        Mounts: [.Mounts[]? | select(.Source) | {
-          Source: (if .Type == "volume" then "/var/lib/docker/volumes/\(.Source)/_data" else .Source end),
-          Destination: .Target
-        }]
-      }' "$@"
-}
-
-# == swarm/installation.sh
-# How the Control Plane is installed on this host: its version and the files that it reads.
-
-# Translates paths inside a container, read from standard input, to paths on this host, using the container's mounts.
-map_container_paths() {
-  local mounts="$1"
-  jq -Rr --argjson mounts "${mounts}" '. as $path
-    | $mounts | map(select(.Destination as $target | "\($path)/" | startswith("\($target)/")))
-    | max_by(.Destination | length) | values | .Source + $path[(.Destination | length):]'
-}
-
-# ==== 8. Swarm ========================================================================================================
-
-# == membership.sh
-
-# Exits unless this machine is in the recovery host's Swarm, or has a token to join it.
-# Sets SWARM_MEMBERSHIP to member, foreign (in another Swarm, or at an outdated address) or none. If the machine has to
-# join, also reads the join token for the given role, manager or worker.
-assess_swarm_membership() {
-  local role="$1"
-  poll_until "${DEADLINE_SWARM}" "Docker to reconnect to ${RECOVERY_HOST}" 'member .*|foreign|none|locked|error' \
-    probe_swarm_membership || true
-  read -r SWARM_MEMBERSHIP SWARM_NODE <<<"${LAST_STATE}"
-  debug "Swarm membership: ${SWARM_MEMBERSHIP} ${SWARM_NODE}"
-  case "${SWARM_MEMBERSHIP}" in
-    member) ;;
-    foreign | none) require_swarm_token "${role}" ;;
-    locked) die 78 "this machine's Swarm is locked" 'docker swarm unlock, then run this script again' ;;
-    *)
-      die 75 "Docker has not reconnected to the Swarm of ${RECOVERY_HOST}: its state is ${LAST_STATE}" \
-        "systemctl restart docker, wait a minute, then run this script again. If docker node ls fails on ${RECOVERY_HOST}, first run bash recover.sh on ${RECOVERY_HOST}, to force a new Swarm cluster. If that does not help: docker swarm leave --force"
-      ;;
-  esac
-}
-
-# Prints this machine's relation to the recovery host's Swarm: `member NODE_ID`, `foreign` (in another Swarm, or at an
-# outdated address) or `none`. If the relation is unclear, prints Docker's own state.
-# The recovery host is recognized by its node ID, because Swarm and etcd may use different addresses. Its absence from
-# Docker's list of managers is not enough for `foreign`, because Docker may still be reconnecting.
-probe_swarm_membership() {
-  local fields node_state node manager known_managers
-  DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>/dev/null) || return
-  printf '%s\n' "${DOCKER_INFO}" >"${SCRATCH}/docker-info" # for join_swarm: "docker info" can take 20 s
-  fields=$(get_docker_info '.Swarm | [.LocalNodeState, .NodeID, .RemoteManagers[]?.NodeID] | join(",")') || return
-  IFS=, read -r node_state node known_managers <<<"${fields}"
-  manager=$(get_registered_swarm_node_id "${RECOVERY_HOST}") || return
-  if [[ "${node_state}" == 'inactive' ]]; then
-    echo none
-  elif has_stale_swarm_address; then
-    echo foreign
-  elif is_one_of "${node_state}" active pending && is_listed "${manager}" "${known_managers}"; then
-    echo "member ${node}"
-  elif is_only_manager || has_foreign_swarm_certificate; then
-    echo foreign
-  else
-    echo "${node_state}"
-  fi
-}
-
-# Succeeds if this machine is the only manager of its Swarm. That happens after "docker swarm init --force-new-cluster"
-# on this machine, which splits off a separate Swarm with the same certificates. Fails while the Swarm has no leader,
-# because Docker then does not report the number of managers.
-is_only_manager() {
-  is_true '.Swarm | .ControlAvailable and .Managers == 1 and [.RemoteManagers[]?.NodeID] == [.NodeID]' \
-    <<<"${DOCKER_INFO}"
-}
-
-# Succeeds if the certificates of this Swarm node and of the recovery host have different Swarm IDs.
-has_foreign_swarm_certificate() {
-  local docker_root own_id port remote_id
-  docker_root=$(get_docker_info .DockerRootDir) || abort
-  own_id=$(get_swarm_id <"${docker_root}/swarm/certificates/swarm-node.crt") || true
-  port=$(get_swarm_settings | jq '.managerPort // 2377') || abort
-  remote_id=$(with_timeout 10 openssl s_client -connect "${RECOVERY_MANAGER%:*}:${port}" </dev/null | get_swarm_id) \
-    || true
-  [[ -n "${own_id}" && -n "${remote_id}" && "${own_id}" != "${remote_id}" ]]
-} 2>/dev/null
-
-# Reads a Swarm node's certificate from standard input, and prints the ID of its Swarm.
-get_swarm_id() { call_openssl x509 -noout -subject -nameopt multiline | sed -n 's/^ *organizationName *= *//p'; }
-
-# Sets SWARM_TOKEN from --swarm-token-file, or asks for the token. A dry run never reads a pipe or a terminal.
-# If the operator pastes a whole "docker swarm join" command, also sets SWARM_MANAGER to the address in that command.
-# The Swarm may use a different network or port than the script assumes.
-require_swarm_token() {
-  local role="$1"
-  local file="${OPTIONS['--swarm-token-file']:-}" how="on ${RECOVERY_HOST}, run: docker swarm join-token ${role}"
-  SWARM_TOKEN=''
-  if is_dry_run && [[ "${file:--}" == '-' || -p "${file}" ]]; then
-    info "You will need the Swarm's join token. To get it, ${how}"
+    BUNDLED_TOOLS_DIR=$(realpath -- "${folder}/tools/${architecture}")
+    require_bundled_tool_checksums "${folder}/tools" "${architecture}" "${expected}"
+    PATH="${BUNDLED_TOOLS_DIR}:${PATH}"
+    debug "Using the bundled tools in ${BUNDLED_TOOLS_DIR}"
     return
-  elif [[ "${file}" == '-' ]] || [[ -z "${file}" && -t 0 ]]; then
-    SWARM_TOKEN=$(ask_for_secret "Paste the line with the Swarm's join token (${how})" SWMTKN-)
-  elif [[ -r "${file}" ]]; then
-    SWARM_TOKEN=$(<"${file}")
+  done
+  info "This copy of the bundle has no tools/${architecture}: using this host's tools"
+}
+
+# Verifies the checksums of the bundled tools. Skips the check if a parent script, such as recover.sh, has made it and
+# no tool has changed since. Hashing takes about a second, which would prolong the outage in each of phases 2 to 4.
+require_bundled_tool_checksums() {
+  local folder="$1" architecture="$2" expected="$3"
+  local files found
+  if files=$(get_file_attributes '%p %D %i %s %C@' "${BUNDLED_TOOLS_DIR}"/* 2>&1) \
+    && [[ "${PLAN_VERIFIED_TOOLS:-}" == "${expected} ${files}" ]]; then
+    return
   fi
-  if [[ ! "${SWARM_TOKEN}" =~ (SWMTKN-[A-Za-z0-9-]+)(\ +([^[:space:]]+:[0-9]+))? ]]; then
-    die 64 "the Swarm's join token is required${file:+, and ${file} does not contain one}" \
-      "${how}; then add --swarm-token-file FILE here, or - to paste it"
+  debug 'Verifying the bundled tools'
+  found=$(cd -- "${folder}" && get_output_allowing_failure '^1 .*(no such file|is a directory)' sha256sum -- "${architecture}"/*)
+  if [[ "${found}" != "${expected}" ]]; then
+    die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \
+      "copy the reviewed bundle again, or remove its tools/ to use this host's tools"
   fi
-  SWARM_TOKEN="${BASH_REMATCH[1]}"
-  SWARM_MANAGER="${BASH_REMATCH[3]}"
+  require_executable_tools "${BUNDLED_TOOLS_DIR}"
+  export PLAN_VERIFIED_TOOLS="${expected} ${files}"
 }
-
-# If this machine will join or change its Swarm, adds that to the effects that the operator has to confirm.
-announce_swarm_membership() {
-  if [[ "${SWARM_MEMBERSHIP}" == 'foreign' ]]; then
-    announce_planned_effect "${HOST}" "changes-swarm:${RECOVERY_HOST}" "leaves its Swarm for that of ${RECOVERY_HOST}, which stops its containers"
-    add_irreversible_effect 'leaving that Swarm'
-  elif [[ "${SWARM_MEMBERSHIP}" == 'none' ]]; then
-    announce_planned_effect "${HOST}" "joins-swarm:${RECOVERY_HOST}" "joins the Swarm of ${RECOVERY_HOST}"
-  fi
-}
-
-# Succeeds if the Control Plane's record of this host has an outdated Swarm node ID. Also succeeds if this machine has
-# yet to join the Swarm, because joining gives it a new ID.
-is_new_swarm_node() {
-  local recorded
-  recorded=$(get_registered_swarm_node_id "${HOST}") || abort
-  [[ "${SWARM_MEMBERSHIP}" != 'member' || "${SWARM_NODE:-${recorded}}" != "${recorded}" ]]
-}
-
-# ==== 4. Service ======================================================================================================
-
-# == swarm/new-address.sh
-
-# Succeeds if this host has a new IP address, but its Swarm node still advertises the old one. A Swarm node keeps its
-# first address, even after --force-new-cluster. An advertised address is not stale while the machine still has it, as
-# when the Swarm runs on a separate network.
-has_stale_swarm_address() {
-  local address docker_root
-  has_own_address_changed || return 1
-  address=$(get_docker_info .Swarm.NodeAddr) || abort
-  if [[ -z "${address}" ]]; then
-    docker_root=$(get_docker_info .DockerRootDir) || abort
-    if [[ ! -s "${docker_root}/swarm/docker-state.json" ]]; then return 1; fi
-    address=$(jq -r 'first(.AdvertiseAddr, .LocalAddr | select(. != ""))' "${docker_root}/swarm/docker-state.json") \
-      || abort
-    if [[ "${address}" =~ ^\[(.*)\]|^([0-9.]+): ]]; then address="${BASH_REMATCH[1]}${BASH_REMATCH[2]}"; fi
-  fi
-  is_ip_address "${address}" && ! is_own_address "${address}"
-} 2>/dev/null
-
-# ==== 8. Swarm ========================================================================================================
-
-# == settings.sh
-# Carries a Swarm's ports, address pool and other settings over to a new Swarm. Firewalls and routes depend on them.
-
-# Prints the Swarm's current settings, such as its ports and address pool, as JSON.
-get_swarm_settings() {
-  local docker_root state=''
-  docker_root=$(get_docker_info .DockerRootDir) || return
-  if [[ -r "${docker_root}/swarm/docker-state.json" ]]; then
-    state=$(jq -Rsc 'fromjson? | objects' "${docker_root}/swarm/docker-state.json") || return
-  fi
-  jq_swarm_settings -nc <<<"${DOCKER_INFO} ${state}"
-}
-
-# == swarm-settings.jq
-
-# Prints the settings of the Swarm, such as its ports and address pool. The inputs are "docker info" and the
-# local docker-state.json, because each can be incomplete. "docker info" has the cluster-wide settings only on
-# a manager with a leader. docker-state.json has some of them only on the node that created the Swarm.
-jq_swarm_settings() {
-  jq '
-    # Splits ADDRESS:PORT into an object.
-    def endpoint: strings | capture("^\\[?(?<address>.*?)\\]?:(?<port>[0-9]+)$") | .port |= tonumber;
-
-    input.Swarm as $swarm | (first(inputs) // {}) as $node | $swarm.Cluster as $cluster
-    | ([$swarm.RemoteManagers[]?] | sort_by(.NodeID != $swarm.NodeID)[0].Addr | endpoint // {}) as $manager
-    | ($node.ListenAddr | endpoint // {}) as $listen
-    | {
-      managerPort: $manager.port,
-      listenAddress: $listen.address,
-      listenPort: $listen.port,
-      advertiseAddress: $swarm.NodeAddr,
-      dataPathAddress: $node.DataPathAddr,
-      dataPathPort: ($cluster.DataPathPort // $node.DataPathPort),
-      addressPools: ($cluster.DefaultAddrPool // $node.DefaultAddressPool),
-      subnetSize: ($cluster.SubnetSize // $node.SubnetSize),
-      taskHistoryLimit: $cluster.Spec.Orchestration.TaskHistoryRetentionLimit,
-      heartbeat: $cluster.Spec.Dispatcher.HeartbeatPeriod,
-      certificateExpiry: $cluster.Spec.CAConfig.NodeCertExpiry,
-      snapshotInterval: $cluster.Spec.Raft.SnapshotInterval,
-      maxSnapshots: $cluster.Spec.Raft.KeepOldSnapshots,
-      notKept: (($cluster.Spec | values | [(select(.EncryptionConfig.AutoLockManagers) | "autolock"),
-        (.CAConfig.ExternalCAs[0] | values | "external CA"), (.TaskDefaults.LogDriver | values | "default log driver")]) // null)
-    }
-    | del(.dataPathPort, .subnetSize | select(. == 0)) | del(.[] | select(. == null or . == ""))' "$@"
-}
-
-# ==== 4. Service ======================================================================================================
-
-# == hosts.sh
-# Decides at run time which host this machine is, which host is the recovery host, and which host a script acts on. (A
-# script in a host's own folder has that host's values compiled in.) These functions only pick hosts from the inventory.
-# The preflight checks then verify the choice.
-
-# Sets RECOVERY_HOST to the first of these that exists: the option --recovery-host, the only recovery host that the
-# inventory allows, or this function's argument.
-select_recovery_host() {
-  local host="${1:-}"
-  if ((${#RECOVERY_HOSTS[@]} == 1)); then host="${RECOVERY_HOSTS[0]}"; fi
-  host="${OPTIONS['--recovery-host']:-${host}}"
-  if [[ -z "${host}" ]]; then
-    die 64 'this script needs to know which server is the recovery host' 'add --recovery-host HOST, or run bash recover.sh, which finds it'
-  fi
-  require_possible_recovery_host "${host}"
-  use_recovery_host "${host}"
-}
-
-# Sets RECOVERY_HOST, and exits if this host is the recovery host. A server can rejoin only through another server.
-select_other_recovery_host() {
-  select_recovery_host ''
-  if [[ "${RECOVERY_HOST}" == "${HOST}" ]]; then
-    die 64 "${HOST} is the recovery host, and this script is for the other servers" 'run bash recover.sh, which chooses the script'
-  fi
-}
-
-# Exits if this bundle cannot use the given host as the recovery host.
-require_possible_recovery_host() {
-  local host="$1"
-  if ! is_one_of "${host}" "${SERVERS[@]}"; then
-    die 64 "${host} is not a server" "choose from: ${RECOVERY_HOSTS[*]}"
-  elif ! is_one_of "${host}" "${RECOVERY_HOSTS[@]}"; then
-    die 64 "this bundle can recover only on ${RECOVERY_HOSTS[*]}" "recover on ${host} ${OTHER_BUNDLE_ADVICE}, or else on ${RECOVERY_HOSTS[*]}"
-  fi
-}
-
-# Sets RECOVERY_HOST and its endpoints. Also sets PLAN, the prefix in the names of the recovery directories.
-# shellcheck disable=SC2034  # no script reads all of these
-use_recovery_host() {
-  local address
-  RECOVERY_HOST="$1"
-  PLAN="${CLUSTER}-${RECOVERY_HOST}-${RUN_DIGEST}" PREPARE_SCRIPT="${RECOVERY_HOST}/1-prepare.sh"
-  RECOVERY_API="${API_URL_OF["${RECOVERY_HOST}"]}" RECOVERY_ETCD="${CLIENT_URL_OF["${RECOVERY_HOST}"]}"
-  address="${RECOVERY_API#*://}"
-  RECOVERY_MANAGER="${address%:*}:2377"
-  set_rejoin_advice "${HOST}"
-}
-
-# Sets REJOIN_ADVICE to what the operator can do if a host has lost its credentials.
-# shellcheck disable=SC2034  # only some scripts read it
-set_rejoin_advice() {
-  local host="$1"
-  REJOIN_ADVICE="run on ${RECOVERY_HOST}: bash recover.sh --replace ${host} --remove-running ${host}; then on ${host}: bash recover.sh"
-  if [[ "${host}" == "${RECOVERY_HOST}" ]]; then REJOIN_ADVICE="restore the credentials of ${host} from a backup archive"; fi
-}
-
-# == swarm/placement.sh
-
-# Declares an effect for the operator to confirm: a new Swarm node replaces the host's old node, which is removed.
-announce_swarm_node_replacement() {
-  local host="$1"
-  announce_planned_effect "${host}" replaces-node 'joins as a new node, which replaces its former node in the Swarm'
-  add_irreversible_effect "removing the former node of ${host} from the Swarm"
-}
-
-# ==== 13. Hosts =======================================================================================================
-
-# == returning-instances.sh
-
-# Tells the operator, for the confirmation prompt, what happens to the instances of a returning host.
-announce_returning_instances() {
-  local records effects
-  records=$(read_etcd_database_state)
-  effects=$(jq -r --arg host "${HOST}" \
-    '.instances[] | select(.host == $host).scope | "\(.) keeps-instance:\($host) keeps its instance on \($host)"' <<<"${records}")
-  announce_planned_effects "${effects}"
-  announce_restart_for_new_addresses
-  announce_dropped_instances "${records}"
-  announce_pending_promotions "${records}"
-}
-
-announce_restart_for_new_addresses() {
-  if must_update_patroni_addresses; then announce_planned_effect "${HOST}" restarts-instances 'restarts its database instances with the new addresses'; fi
-}
-
-# == cleared-hosts.sh
-
-# Tells the operator, for the confirmation prompt, that this host's dropped instances will be set aside.
-announce_dropped_instances() {
-  local records="$1"
-  local work directories
-  work=$(list_pending_instance_cleanup "${records}")
-  if [[ -z "${work}" ]]; then return 0; fi
-  directories=$(list_dropped_instance_directories "${records}")
-  announce_instances_set_aside "${directories}"
-  announce_planned_effect "${HOST}" ready-for-copies 'is marked as ready to get its dropped instances back. A later step copies them from other nodes'
-}
-
-# == old-instances.sh
-# Sets aside the data of instances that were dropped when their host was removed. Otherwise the Control Plane would
-# start a re-added node on that stale data, instead of copying it from another node.
-
-# Tells the operator, for the confirmation prompt, that the data of these dropped instances will be set aside.
-announce_instances_set_aside() {
-  local directories="$1"
-  local directory
-  while IFS= read -r directory && [[ -n "${directory}" ]]; do
-    announce_planned_effect "${directory##*/}" set-aside 'has been dropped. Its data here is set aside, not deleted'
-  done <<<"${directories}"
-}
-
-# ==== 12. Promotion ===================================================================================================
 
 # == effects.sh
-# Describes the possible effects of the promote script. The operator sees them in its confirmation prompt, and in the
-# prompt of every script that calls it.
+# Makes sure that the operator has confirmed each effect of a script, such as "host-2 is removed". recover.sh shows the
+# effects that a dry run finds. With --apply, the script works them out again, and stops if one is new.
 
-announce_held_node() {
-  local scope="$1"
-  announce_planned_effect "${scope}" promotes-most-advanced 'has no primary. Its most advanced instance is promoted, unless an absent instance may have newer commits'
-}
-
-# Tells the operator, for the confirmation prompt, which promoted nodes still have to resume replication.
-announce_unfinished_promotions() {
-  local keys key scope
-  keys=$(read_etcd get --prefix --keys-only plan-recovery/promotions/)
-  for key in ${keys}; do
-    scope="${key##*/}"
-    announce_planned_effect "${scope}" resumes-replication 'resumes replication with any other node that is back'
-  done
-  if [[ -n "${keys}" ]]; then add_irreversible_effect 'repositioning the Spock subscriptions. Commits of the old primary may then be missing on some nodes, which verification reports'; fi
-}
-
-# Tells the operator, for the confirmation prompt, everything that the promote script may do when it runs on this host.
-announce_pending_promotions() {
-  local records="$1"
-  local holds chosen scope rejoining
-  holds=$(list_active_promotion_holds "${records}")
-  for scope in ${holds}; do
-    chosen=$(jq -r --arg scope "${scope}" --arg named "${OPTIONS[--promote]:-}" \
-      'first(.instances[] | select(.scope == $scope and IN(.id; $named / "," | .[])).id)' <<<"${records}")
-    if [[ -n "${chosen}" ]]; then
-      announce_planned_effect "${scope}" "promotes:${chosen}" "has no primary. ${chosen} is promoted, as --promote asks"
-    else
-      announce_held_node "${scope}"
-    fi
-  done
-  if [[ -n "${holds}" ]]; then add_irreversible_effect 'promoting a replica'; fi
-  announce_unfinished_promotions
-  rejoining=$(jq -r --arg host "${HOST}" '.quarantine[] | select(.host == $host) | .scope
-    | "\(.) replica-rejoins:\($host) gets its replica on \($host) back. If it has commits that the primary lacks, its data is set aside"' <<<"${records}")
-  announce_planned_effects "${rejoining}"
-}
-
-# == promotion-hold.sh
-# Blocks promotions that would be based on stale etcd data.
-#
-# Problem: the restored etcd may predate a failover. Patroni would then promote the old primary and rewind the newer
-# one, which discards commits.
-# Rule: a node with replicas is "held" unless its restored leader key is known to be right. A hold sets Patroni's leader
-# key to a member that does not exist.
-# Reason: while another member seems to be the leader, every instance runs as a replica and serves reads, and none is
-# promoted or rewound. The key has no lease, so a hold outlasts reboots.
-
-# Prints each node, as DATABASE:NODE, that is recorded as held either in etcd or in this host's files.
-list_recorded_promotion_holds() {
-  local records="$1"
-  { list_promotion_hold_files && jq -r '.holds | keys[]' <<<"${records}"; } | sort -u | sort -V
-}
-
-# Prints the nodes that are still held. Normally only etcd counts, because this host's files in plan-recovery/holds/ are
-# outdated once another host ends a hold. But if a rollback has stopped instances, the nodes in those files are printed
-# too. They must be held again when the instances start.
-list_active_promotion_holds() {
-  local records="$1"
-  if has_any_file plan-recovery/stopped/*; then
-    list_recorded_promotion_holds "${records}"
+# Declares one effect of this script, such as the removal of a host. A dry run adds the effect to the confirmation
+# prompt of recover.sh. With --apply, exits if the operator was asked but was not shown this effect. The arguments are:
+# - subject: what is affected (a host, a database or DATABASE:NODE)
+# - effect: KIND or KIND:VALUE:VALUE. Include every value from the description: only subject and effect are compared
+# - description: the text that the operator sees
+# Decides: whether the operator has confirmed an effect.
+announce_planned_effect() {
+  local subject="$1" effect="$2" description="$3"
+  if is_dry_run; then
+    add_to_summary effect subject="${subject}" effect="${effect}" text="${description}"
+  elif ! has_operator_confirmed_script; then
+    return 0
+  elif is_in_summary confirmed subject="${subject}" effect="${effect}"; then
+    record_event confirmed subject="${subject}" effect="${effect}" outcome="${description}"
   else
-    jq -r '.holds | keys[]' <<<"${records}"
+    exit_to_confirm_again "${subject} ${description}"
   fi
 }
 
-list_promotion_hold_files() {
-  local file
-  for file in plan-recovery/holds/*:*; do
-    if [[ -e "${file}" ]]; then echo "${file##*/}"; fi
-  done
+# #### Rarer core ######################################################################################################
+
+# ==== 1. Base =========================================================================================================
+
+# == data-directory.sh
+
+# Atomically replaces a file with standard input. Keeps its owner and mode, and saves the old contents as PATH.old.
+# Changes for its caller: rewrites the given file.
+rewrite_file() {
+  local path="$1"
+  cat >"${SCRATCH}/rewritten"
+  run cp -a --backup=numbered -- "${path}" "${path}.old"
+  run cp -a -- "${path}" "${path}.new"
+  run cp -- "${SCRATCH}/rewritten" "${path}.new"
+  run flush_to_disk "${path}.old" "${path}.new"
+  run mv -T -- "${path}.new" "${path}"
+  run with_timeout 600 sync --file-system -- "${path}"
 }
 
-# #### Rarer paths #####################################################################################################
+# == heartbeat.sh
+
+# Kills the process that prints "Still working", and waits for it to exit.
+# Trusted: it signals only processes that this script has started.
+stop_heartbeat() {
+  if [[ -z "${HEARTBEAT_PID:-}" ]]; then return 0; fi
+  kill -KILL "${HEARTBEAT_PID}"
+  wait_for_killed_processes "${HEARTBEAT_PID}"
+}
+
+# == processes.sh
+# Ends a script's background jobs when it exits. Also ends their child processes, because jobs do not forward signals.
+
+# Terminates all background jobs and their child processes. Every process is suspended first. A running process could
+# otherwise start a new child, or report an error when its child is terminated.
+# Trusted: it signals only processes that this script has started.
+stop_background_jobs() {
+  local running pid frozen
+  local -a pids
+  running=$(jobs -p)
+  frozen=$(for pid in ${running}; do freeze_process_tree "${pid}"; done)
+  read -ra pids <<<"${frozen}"
+  if ((${#pids[@]} == 0)); then return 0; fi
+  kill -TERM "${pids[@]}"
+  kill -CONT "${pids[@]}"
+  wait_for_killed_processes "${pids[@]}"
+}
+
+# Suspends a process and its descendants, and prints their IDs. The descendants of a child script are skipped, because
+# that script stops them itself.
+# Changes for its caller: suspends the given process.
+freeze_process_tree() {
+  local pid="$1"
+  local child children=''
+  kill -STOP "${pid}" || return 0
+  printf '%s ' "${pid}"
+  if grep -qsx "${pid}" "${SCRATCH}"/child-script.*; then return 0; fi
+  read -r children <"/proc/${pid}/task/${pid}/children"
+  for child in ${children}; do freeze_process_tree "${child}"; done
+}
 
 # ==== 4. Service ======================================================================================================
-
-# == swarm/docker.sh
-
-get_service_names() { docker_retry service ls --format '{{.Name}}'; }
-
-# Prints a value of a service's spec, given as a jq filter, or nothing.
-get_service_spec() {
-  local service="$1" filter="$2"
-  docker_retry service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
-}
 
 # == swarm/new-address.sh
 
@@ -3015,27 +1237,7 @@ restart_running_instance() {
   for id in ${containers}; do run docker_once stop "${id}" || true; done # the container may have just exited
 }
 
-# Passes a patroni.yaml through unchanged. Only systemd needs a pg_hba edit when a host's IP address changes. On Swarm,
-# instances connect over their database's own network, whose addresses stay the same.
-allow_new_addresses_in_pg_hba() { cat; }
-
-# Does nothing on Swarm, where a Postgres certificate stays valid when the host's IP address changes. The certificate
-# contains no IP address, only the instance's name on the database's network.
-renew_instance_certificate() { :; }
-
 # == swarm/placement.sh
-
-# Prints the ID of the Swarm node to which a service is pinned by a node.id constraint, or nothing.
-get_pinned_node() {
-  local service="$1"
-  get_service_spec "${service}" '.TaskTemplate.Placement.Constraints[]? | capture("^ *node.id *== *(?<id>[^ ]+)").id'
-}
-
-# Prints the state of a Swarm node, such as ready or down.
-probe_swarm_node_state() {
-  local node="$1"
-  docker_once node inspect --format '{{.Status.State}}' "${node:-none}" | grep .
-} 2>/dev/null
 
 # Constrains a service to run on the Swarm node of a replacement machine, and removes the old node from the Swarm.
 pin_service() {
@@ -3061,21 +1263,13 @@ pin_service() {
   fi
 }
 
-# Succeeds if Docker reports that a Swarm node does not exist, such as a node of an earlier Swarm. Fails on any other
-# error, because the node may then still exist.
-is_unknown_swarm_node() {
-  local node="$1"
-  local error
-  if error=$(docker_once node inspect "${node}" 2>&1 >/dev/null); then return 1; fi
-  [[ "${error,,}" == *'no such node'* || "${error}" == *"node ${node} not found"* ]]
-}
-
 # == swarm/start-guard.sh
 
 # Adds a start guard to a lost server's Swarm service, so that its Control Plane cannot start with old etcd data. The
 # guard is a bind mount of a missing directory, which makes the task fail. Swarm keeps retrying, so the task starts as
 # soon as the recovery script on that server creates the directory. The service's original settings are saved in labels,
 # from which update_and_unblock_service restores them.
+# Changes for its caller: updates the given server's service.
 block_start_until_recovered() {
   local service="$1" data_dir="$2" recovery_id="$3"
   local guard="${data_dir}/plan-recovery/joined/${recovery_id}"
@@ -3096,43 +1290,6 @@ block_start_until_recovered() {
   # The source path is quoted as a CSV field, because Docker parses --mount-add as CSV.
   run docker_retry service update --detach --replicas 1 --env-add PGEDGE_ETCD_MODE=server --restart-delay 1s \
     "${changes[@]}" --mount-add "type=bind,\"source=${guard//\"/\"\"}\",target=/plan-recovery" "${service}"
-}
-
-# == swarm/readdress-environment.jq
-
-# Reads a Control Plane's environment as NAME=VALUE lines. Prints the variables that need a new value when its host's IP
-# address changes from $former to $address.
-jq_readdress_environment() {
-  jq '
-    ([inputs | capture("^(?<key>PGEDGE_((PEER|CLIENT)_ADDRESSES|IPV4_ADDRESS))=(?<value>.*)") | .value /= ","]
-      | from_entries) as $old
-    | $old | map_values(map(if IN($former, $old.PGEDGE_PEER_ADDRESSES[0]) then $address else . end))
-    | .PGEDGE_PEER_ADDRESSES //= [$address]
-    | to_entries[] | select(.value != $old[.key]) | "\(.key)=\(.value | join(","))"' "$@"
-}
-
-# == swarm/settings-before-guard.jq
-
-# Prints the settings of a Swarm service that a start guard overrides, so that they can be restored later.
-# Reads "docker service inspect". The output has five fields, separated by semicolons:
-# - the original restart delay, if an earlier start guard has saved it in a label
-# - the current restart delay
-# - the etcd mode
-# - OPTION=VALUE for each setting that limits retries. A start guard lifts these limits, because Swarm must
-#   keep restarting the service until the host has been recovered
-# - the directory that an existing start guard mounts. It is empty if the service is scaled down
-jq_settings_before_guard() {
-  jq '
-    .[0].Spec | [
-      .Labels["plan.recovery.env"] // "",
-      ((.TaskTemplate.RestartPolicy.Delay // 5e9) / 1e9 | tostring),
-      ([.TaskTemplate.ContainerSpec.Env[]? | select(startswith("PGEDGE_ETCD_MODE="))] | last // ""),
-      (["restart-condition=\(.TaskTemplate.RestartPolicy.Condition | select(IN("none", "on-failure")))",
-        "restart-max-attempts=\(.TaskTemplate.RestartPolicy.MaxAttempts | select(. > 0))",
-        "update-failure-action=\(.UpdateConfig.FailureAction | select(. == "rollback"))"] | join(" ")),
-      ([select(.Mode.Replicated.Replicas == 1).TaskTemplate.ContainerSpec.Mounts[]?
-        | select(.Target == "/plan-recovery").Source] | last // "")
-    ] | join(";")' "$@"
 }
 
 # ==== 5. State ========================================================================================================
@@ -3158,16 +1315,13 @@ save_lost_host_decisions_to_etcd() {
   save_recovery_status_to_etcd "open${entries:+ ${entries}}"
 }
 
-# Prints HOST=replace or HOST=retire for each host that the operator has declared permanently lost, in inventory order.
-format_lost_host_decisions() {
-  local host entries=''
-  for host in "${HOSTS[@]}"; do
-    if [[ -n "${LOST_HOST_ACTION_OF["${host}"]:-}" ]]; then entries+="${entries:+ }${host}=${LOST_HOST_ACTION_OF["${host}"]}"; fi
-  done
-  echo "${entries}"
-}
-
 # == incident.sh
+# The etcd key plan-recovery/incident tells every host how far the recovery has come. It has one of these values:
+#   open HOST=ACTION...               the hosts have not been verified since the restore or the last removal. ACTION is
+#                                     the operator's decision to replace or retire that host: see decisions.sh
+#   checked                           the hosts have passed verification, but the databases have not yet
+#   verified HOST... repair:DATABASE  verification has finished with these hosts in the cluster. Each database that is
+#                                     listed with `repair:` needs a repair, or has a risk that nobody has accepted
 
 save_recovery_status_to_etcd() {
   local record="$1"
@@ -3175,80 +1329,7 @@ save_recovery_status_to_etcd() {
   run etcdctl_timed put plan-recovery/incident "${record}"
 }
 
-# ==== 7. Archives =====================================================================================================
-# Opens and verifies backups, which may be encrypted, compressed or on a share that hangs. A backup is used only once
-# it is known to be complete and to belong to this cluster.
-#
-# State in plan-recovery/, on disk or in etcd: snapshots
-
-# == archive.sh
-# Reading backups. An archive is a tar file that starts with manifest.json and ends with snapshot.db. A bare etcd
-# snapshot is a backup too, but contains no certificates or configuration.
-
-# Prints the archives that this host has written, newest first. The order comes from the sequence number at the end of
-# each name, because the clock may have been wrong.
-list_archives() {
-  local candidate
-  for candidate in "${DATA_DIR}/plan-recovery/snapshots/${CLUSTER}-${HOST}-"????????T??????Z-*.tar; do
-    if [[ "${candidate}" =~ Z-([1-9][0-9]*)\.tar$ ]]; then
-      printf '%s\t%s\n' "${BASH_REMATCH[1]}" "${candidate}"
-    fi
-  done | sort -rn | cut -f 2-
-}
-
-# == files.sh
-# Finds the files that the Control Plane needs outside its data directory, such as TLS certificates. They are taken from
-# this machine, or else from this host's backup archive.
-
-# Applies a jq filter to the backup's running.json, which describes the Control Plane that was running when the backup
-# was taken. Prints nothing if the backup lacks that file, as bare snapshots and archives of earlier releases do.
-get_backup_metadata() {
-  local filter="$1"
-  local record="${ARCHIVE_DIR:-${SCRATCH}/backup}/running.json"
-  if [[ -e "${record}" ]]; then jq -r "${filter} // empty" "${record}"; fi
-}
-
-# == share.sh
-# Detects a network share that hangs. Backups may be on such a share, and the outage may have taken it down too.
-
-# Fails if the file system of a path does not answer within 3 s. Check this before using a path on a share, where an
-# access could block forever. The path need not exist. The test reads the file system's statistics, because those are
-# never cached.
-is_file_system_responding() {
-  local path="$1"
-  local status=0 timed_out=124
-  with_timeout 3 stat -f -- "${path}" || status="$?"
-  ((status != timed_out))
-} >/dev/null 2>&1
-
 # ==== 8. Swarm ========================================================================================================
-
-# == force-new-cluster.sh
-
-# Prints the IP address for Docker to advertise, because Docker accepts no host name. This host's name may resolve only
-# to loopback, as on Debian. In that case, prints the local address from which this machine reaches a server.
-get_advertise_address() {
-  local address ip_addresses ip_address
-  for address in "${ADDRESS}" "${SERVER_ADDRESSES[@]}"; do
-    ip_addresses=$(get_ip_addresses "${address}")
-    for ip_address in ${ip_addresses}; do
-      if [[ "${ip_address}" == 127.* && "${ip_address}" != "${ADDRESS}" ]]; then continue; fi
-      if [[ "${address}" == "${ADDRESS}" ]]; then
-        echo "${ip_address}"
-      else
-        get_source_address "${ip_address}"
-      fi
-      return
-    done
-  done
-  die 78 "${ADDRESS} resolves to no routable address" 'correct /etc/hosts, then run this script again'
-}
-
-# Prints the local IP address that this machine uses to reach the given IP address.
-get_source_address() {
-  local ip_address="$1"
-  ip -o route get "${ip_address}" | sed -n 's/.* src \([^ ]*\).*/\1/p'
-}
 
 # == membership.sh
 
@@ -3281,21 +1362,6 @@ join_swarm() {
   fi
 }
 
-# Prints the JSON body for the Docker API request that joins a Swarm. This machine's listen port comes from its saved
-# Swarm settings, and defaults to the manager's port.
-build_join_request() {
-  local address='' listen_address port data_path_address
-  # If `address` stays empty, Docker advertises the local address from which it reaches the manager.
-  if [[ "${SWARM_MANAGER%:*}" == "${RECOVERY_MANAGER%:*}" ]]; then address=$(get_advertise_address); fi
-  port=$(get_swarm_setting ".listenPort // ${SWARM_MANAGER##*:}")
-  listen_address=$(get_saved_address_if_local listenAddress)
-  listen_address=$(join_host_port "${listen_address:-0.0.0.0}" "${port}")
-  data_path_address=$(get_saved_address_if_local dataPathAddress)
-  jq -R --arg listen "${listen_address}" --arg own "${address}" --arg data "${data_path_address}" \
-    --arg remote "${SWARM_MANAGER}" '{ListenAddr: $listen, AdvertiseAddr: $own, DataPathAddr: $data,
-      RemoteAddrs: [$remote], JoinToken: .}' <<<"${SWARM_TOKEN}"
-}
-
 # Demotes this machine to a worker if its address has changed and it is a manager of the recovered Swarm. This must
 # happen before the machine leaves the Swarm, because a manager that simply leaves still counts towards the quorum.
 demote_own_swarm_manager() {
@@ -3312,30 +1378,6 @@ demote_own_swarm_manager() {
     "run on ${RECOVERY_HOST}: docker node demote ${node}" other probe_manager_role
 }
 
-# Prints `manager` if this machine is a Swarm manager, and otherwise `other`.
-probe_manager_role() {
-  docker_once info --format '{{json .}}' | jq -ner 'if input.Swarm.ControlAvailable then "manager" else "other" end'
-} 2>/dev/null
-
-# Waits until this machine is a manager of the recovered Swarm. It never becomes one if it got a worker's token.
-wait_to_become_manager() {
-  local subject="this machine to become a manager in the Swarm of ${RECOVERY_HOST}" node
-  if poll_until "${DEADLINE_SWARM}" "${subject}" ready probe_recovery_swarm_node; then return 0; fi
-  node=$(probe_worker_node) || node=''
-  if [[ -n "${node}" ]]; then
-    die 75 'this machine has joined the Swarm as a worker, but a server has to be a manager' \
-      "on ${RECOVERY_HOST}, run: docker node promote ${node}. Then run this script again"
-  fi
-  die_suggesting_longer_wait "${DEADLINE_SWARM}" "${subject}" \
-    "restart Docker here, and check that ${RECOVERY_HOST} can reach its port 2377"
-}
-
-# Prints this machine's Swarm node ID if it is a worker, and otherwise nothing.
-probe_worker_node() {
-  docker_once info --format '{{json .}}' \
-    | jq -r '.Swarm | select(.LocalNodeState == "active" and (.ControlAvailable | not)).NodeID'
-} 2>/dev/null
-
 # Constrains this host's Control Plane service to run on this machine's Swarm node.
 pin_service_here() {
   local node
@@ -3345,103 +1387,7 @@ pin_service_here() {
   pin_service "${SERVICE}" "${node}"
 }
 
-# Prints the recovery host's node state, as this machine's Swarm sees it. `ready` means that this machine is in the
-# recovered Swarm. A leader alone would not prove that, because the old managers may have elected their own. In their
-# Swarm, the recovery host is down.
-probe_recovery_swarm_node() {
-  local node
-  node=$(get_registered_swarm_node_id "${RECOVERY_HOST}") || return
-  probe_swarm_node_state "${node}"
-}
-
-# == settings.sh
-
-# Sets SWARM_SETTINGS to the Swarm's ports, address pool and other settings. They are merged from four sources, and
-# later sources take precedence:
-#   1. this host's newest backup
-#   2. the backup that is being restored
-#   3. the settings that this recovery saved before leaving the old Swarm
-#   4. the running Docker
-load_swarm_settings() {
-  SWARM_SETTINGS=$(
-    {
-      get_archived_swarm_settings
-      get_backup_metadata .swarm
-      if [[ -e "${RUN_DIR:-${SCRATCH}}/swarm-settings" ]]; then cat -- "${RUN_DIR:-${SCRATCH}}/swarm-settings"; fi
-      get_swarm_settings
-    } | jq -sc add
-  )
-}
-
-# Prints the Swarm settings that are recorded in this host's newest backup archive, if there is one.
-get_archived_swarm_settings() {
-  local archive
-  is_file_system_responding "${DATA_DIR}/plan-recovery/snapshots" || return 0
-  archive=$(list_archives | sed -n 1p)
-  if [[ -z "${archive}" ]]; then return 0; fi
-  # A failure must not stop a recovery, which may need no backup at all.
-  with_timeout 5 tar -xOf "${archive}" --occurrence running.json | jq -c '.swarm | objects' \
-    || warn "could not read the Swarm's settings from ${archive}; continuing without them"
-}
-
-# Prints one value from SWARM_SETTINGS, selected by a jq filter.
-get_swarm_setting() {
-  local filter="$1"
-  jq -r "${filter} // empty" <<<"${SWARM_SETTINGS}"
-}
-
-# Prints an address from the saved Swarm settings, such as listenAddress. Prints nothing if this machine does not have
-# that address, because the settings may come from a lost machine or a former network.
-get_saved_address_if_local() {
-  local name="$1"
-  local address
-  address=$(get_swarm_setting ".${name}")
-  if is_ip_address "${address}" && [[ ! "${address}" =~ ^(0\.0\.0\.0|::)$ ]] && is_own_address "${address}"; then
-    echo "${address}"
-  fi
-}
-
-join_host_port() {
-  local address="$1" port="$2"
-  if [[ "${address}" == *:* ]]; then echo "[${address}]:${port}"; else echo "${address}:${port}"; fi
-}
-
 # ==== 10. Databases ===================================================================================================
-
-# == api.sh
-
-# Prints the resources that the Control Plane created for a database, as {TYPE: {ID: ATTRIBUTES}}.
-# They include private keys.
-get_database_resources() {
-  local database="$1"
-  get_control_plane_etcd_value "/resource_state/${database}" \
-    | jq -sc '.[0].state.resources // {} | map_values(map_values(.attributes))'
-}
-
-# Prints the database's instances that belong on this host but have no data directory here.
-list_instances_without_data() {
-  local database="$1"
-  local instance directory
-  get_database_resources "${database}" \
-    | jq -r --arg host "${HOST}" '.["filesystem.dir"] as $directories | .["database.instance"] // {} | keys[]
-      | . as $id | $directories["\($id)-data"] | select(.host_id == $host) | "\($id) \(.full_path)"' \
-    | while read -r instance directory; do
-      if [[ ! -d "${directory}" ]]; then echo "${instance}"; fi
-    done
-}
-
-# Prints a database's tasks as a JSON array, oldest first, or fails.
-get_database_tasks() {
-  local database="$1"
-  api_query "/v1/databases/${database}/tasks" -c '.tasks // [] | sort_by(.task_id)'
-}
-
-# Prints the instances that an operator has stopped through the API, and not started again. The optional second
-# argument is a task ID, or its beginning. That task and all later ones are then ignored.
-list_stopped_instances() {
-  local database="$1" until="${2:-}"
-  get_database_tasks "${database}" | jq_list_stopped_instances -nr --arg until "${until}"
-}
 
 # == drift.sh
 
@@ -3569,49 +1515,21 @@ create_swarm_object() {
   esac
 }
 
-# == list-stopped-instances.jq
-
-# Reads a database's tasks, oldest first, and prints the instances that an operator has stopped and not started again.
-# The API also reports a crashed instance as stopped, so only the task history tells the two apart. An update or an
-# upgrade starts every instance. If $until is not empty, only the tasks with a lower ID count.
-jq_list_stopped_instances() {
-  jq '
-    reduce (input[] | select(.status == "completed" and ($until == "" or .task_id < $until))) as $task ([];
-      if $task.type == "stop_instance" then . + [$task.instance_id]
-      elif $task.type == "start_instance" then . - [$task.instance_id]
-      elif $task.type | IN("create", "update", "upgrade") then []
-      else . end)
-    | unique[]' "$@"
-}
-
-# == swarm/build-swarm-requests.jq
-
-# Builds the Docker API requests that recreate a database's missing networks and services, as lines of KIND NAME BODY.
-# Reads the database's resources. $networks and $services list the existing names, one per line.
-# A network keeps its old subnet, because pg_hba.conf depends on it. A service is pinned to its host's new Swarm node id
-# from $nodes. It refers to networks by name, because their ids change. An instance in $stopped is scaled to 0.
-jq_build_swarm_requests() {
-  jq '
-    def listed($lines): IN($lines / "\n" | .[]);
-
-    [.["swarm.network"][]? | select(.network_id != "")] as $stored
-    | ($stored | map({key: .network_id, value: .name}) | from_entries) as $network_names
-    | ($stored[] | select(.name | listed($networks) | not)
-        | {Name: .name, Driver: .driver, Scope: .scope, CheckDuplicate: true,
-          IPAM: {Config: [{Subnet: .subnet, Gateway: .gateway}]}}
-        | "network \(.Name) \(tojson)"),
-      (.["swarm.postgres_service_spec", "swarm.service_instance_spec"][]?.spec
-        | select(.Name and (.Name | listed($services) | not))
-        | ($nodes[.Labels["pgedge.host.id"]] // empty) as $node
-        | .TaskTemplate.Placement.Constraints |= map(sub("^node.id==.*"; "node.id==\($node)"))
-        | .TaskTemplate.Networks[].Target |= ($network_names[.] // .)
-        | .Mode = {Replicated: {Replicas: (if .Labels["pgedge.instance.id"] | listed($stopped) then 0 else 1 end)}}
-        | "service \(.Name) \(tojson)")' "$@"
-}
-
 # ==== 11. Rows ========================================================================================================
+# Finds out from replication positions and Spock's logs whether a node has missed any commits, and compares the nodes'
+# schemas. Only the repair script reads or writes an application's rows. It changes no row without the operator's
+# approval, except on a new copy of a node that is still closed to clients.
+#
+# State in plan-recovery/, on disk or in etcd: repairs, warnings
 
 # == warnings.sh
+# Keeps the warnings that a database may be missing rows or objects.
+#
+# Problem: such a warning describes a past event, which no later check can find again. It has to outlive the recovery
+# and the host that has saved it, because the next recovery may be led by another host, or restore an older backup.
+# Rule: each warning is a key below plan-recovery/warnings/DATABASE/ in etcd, with the value {text, accepted_in}. It is
+# open until --accept sets `accepted_in` to the recovery's ID. The host that saves a warning also keeps it as a line of
+# its file plan-recovery/repairs/DATABASE, and copies that line to etcd again if etcd lacks it.
 
 # Copies all of this host's warnings to etcd, unless they are there already.
 publish_local_warnings() {
@@ -3667,6 +1585,13 @@ make_holds_wait_for_fenced_hosts() {
 # ==== 13. Hosts =======================================================================================================
 
 # == cleared-hosts.sh
+# Keeps a new instance from starting on the data of a dropped one.
+#
+# Problem: the Control Plane reuses any data that it finds in an instance's directory, and the recovery host cannot see
+# whether another host still has such data.
+# Rule: a host whose instances were dropped gets no new ones until it has set their data aside, and has recorded that in
+# the etcd key plan-recovery/cleared/HOST. Removing the host's instances again deletes that key.
+# Reason: a node that started on old data would lack every change made since it was dropped.
 
 record_old_data_set_aside() {
   local host="$1"
@@ -3688,18 +1613,8 @@ move_dropped_instances_aside() {
 }
 
 # == old-instances.sh
-
-# Exits if any of the given instance directories is a mount point, which cannot be renamed.
-exit_if_any_is_mount_point() {
-  local status="$1" directories="$2"
-  local directory
-  while IFS= read -r directory; do
-    if [[ -n "${directory}" ]] && is_mount_point "${directory}"; then
-      die "${status}" "${directory} contains a dropped database instance, and is a mount point" \
-        'unmount it and remove the empty directory, then run this script again'
-    fi
-  done <<<"${directories}"
-}
+# Sets aside the data of instances that were dropped when their host was removed. Otherwise the Control Plane would
+# start a re-added node on that stale data, instead of copying it from another node.
 
 # Stops the instances in the given directories, and moves each directory into a hidden folder next to it. Databases
 # often have a file system of their own, so moving them anywhere else could mean copying all their data.
@@ -3722,80 +1637,14 @@ set_instances_aside() {
   done
 }
 
-# == swarm/old-instances.sh
-
-# Waits for the container of a dropped instance to stop, or exits. When this host was removed, the Control Plane deleted
-# all Swarm services that it knew for this host's instances. So a container that keeps running belongs to a service that
-# the Control Plane does not know. The operator must remove that service.
-ensure_old_instance_stopped() {
-  local instance="$1"
-  if ! poll_until "${DEADLINE_STOP}" "instance ${instance} to stop" stopped probe_instance_container "${instance}"; then
-    die_timed_out "instance ${instance} is ${LAST_STATE} here, although it has been dropped" \
-      "save its data if you need it. On a manager: docker service ls -qf label=pgedge.instance.id=${instance} | xargs -r docker service rm; then run this script again"
-  fi
-}
-
-probe_instance_container() {
-  local instance="$1"
-  local containers
-  containers=$(docker_once ps --quiet --filter "label=pgedge.instance.id=${instance}") || return
-  if [[ -n "${containers}" ]]; then echo running; else echo stopped; fi
-}
-
-# Nothing to do on Swarm: once its service is deleted, nothing on the host would start an instance again.
-remove_old_instance_unit() { :; }
-
-# #### Helpers #########################################################################################################
+# #### Read-only #######################################################################################################
 
 # ==== 1. Base =========================================================================================================
-# Messages, options, waits, tools and files. Nothing here knows about a cluster.
-# An error says what failed and what to do next. Every wait has a limit. Data is renamed, never deleted.
-#
-# Sets: BUNDLED_TOOLS_DIR, EXIT_HOOKS, HEARTBEAT_PID, IRREVERSIBLE, LAST_STATE, OPTIONS, PATH, PLAN_HEARTBEAT_FD,
-#   PLAN_TERMINAL_RELAY, PLAN_VERIFIED_TOOLS, WAIT_FACTOR
 
 # == child-scripts.sh
-# Some jobs, such as promotion and row repair, are scripts of their own, which other scripts start as one of their steps.
-
-# Runs another recovery script under this script's lock, and returns its exit status. The child runs in the background,
-# because bash delays signal handlers during a foreground command. The argument `name` is used for the child's PID file,
-# so that parallel children do not share a file.
-run_child_script() {
-  local name="$1" script="$2" arguments=("${@:3}")
-  local pid_file="${SHARED_SCRATCH}/child-script.${name}" status=0
-  if ! is_complete_script "${script}"; then die 69 "${script} is missing or incomplete" 'copy the reviewed bundle again'; fi
-  PLAN_LOCK_FD="${LOCK_FD}" bash "${script}" "${arguments[@]}" <&0 &
-  echo "$!" >"${pid_file}"
-  wait "$!" || status=$?
-  rm -f -- "${pid_file}" || abort
-  if ((status == 137)); then die 75 "${script##*/} was killed, and could not finish" 'run this script again'; fi
-  return "${status}"
-}
 
 # Succeeds if a script exists, and has its last line. An empty script cannot notice that itself, and exits with 0.
 is_complete_script() { [[ -f "$1" ]] && has_match -xF 'main "$@"' -- "$1"; }
-
-# Runs another script of this bundle, and exits if it fails. Passes on common options such as --verbose.
-run_bundle_script() {
-  local name="${1##*/}" script="${SELF%/*/*}/$1" arguments=("${@:2}")
-  local given status=0
-  local -a options=()
-  given=$(list_given_options --address --moved --incident --verbose --wait-factor)
-  if [[ -n "${given}" ]]; then mapfile -t options <<<"${given}"; fi
-  EXIT_HOOKS+=(stop_child_scripts)
-  run_child_script "${name%.sh}" "${script}" "${arguments[@]}" "${options[@]}" || status=$?
-  # Status 3 is a success: the dry run has passed. On a failure, exit silently, as the child has printed its own error.
-  if ((status != 0 && status != 3)); then exit "$((status == 1 ? 70 : status))"; fi
-}
-
-# Stops the child scripts and waits for them, so that no child makes a change after this script has exited.
-stop_child_scripts() {
-  local pid_file pid
-  for pid_file in "${SCRATCH}"/child-script.*; do
-    if ! read -r pid <"${pid_file}" || ! kill "${pid}"; then continue; fi
-    wait_for_process "${DEADLINE_FRESH}" "${pid}"
-  done
-}
 
 # == data-directory.sh
 
@@ -3815,29 +1664,6 @@ has_any_file() {
   return 1
 }
 
-# Exits unless the etcd data and credentials are writable, and contain no symlink or mount point.
-# A recovery moves the old data out of the way by renaming it, which is atomic only within one writable file system.
-require_movable_etcd_data() {
-  local path blockers
-  local -a renamed=(etcd certificates generated.config.json)
-  blockers=$(
-    for path in "${renamed[@]}"; do
-      if [[ -e "${path}" || -L "${path}" ]]; then find "${path}" -ignore_readdir_race -type l; fi
-    done
-    if [[ -L plan-recovery ]]; then echo plan-recovery; fi
-    get_mounts_blocking_rename
-  )
-  if [[ -n "${blockers}" ]]; then
-    die 78 "${DATA_DIR} has a symlink or mount point at: ${blockers}" \
-      'replace each of those paths with a real directory or file that has the same data'
-  fi
-  for path in . "${renamed[@]}"; do
-    if [[ -e "${path}" && ! -w "${path}" ]]; then
-      die 78 "${DATA_DIR}/${path} is read-only" 'make it writable; findmnt and lsattr show why it is read-only'
-    fi
-  done
-}
-
 # Prints the mount points that would prevent renaming the etcd data or the credentials. Other mount points in the data
 # directory are allowed, because databases and backups may have their own disks.
 get_mounts_blocking_rename() {
@@ -3851,27 +1677,6 @@ get_mounts_blocking_rename() {
       *) ;;
     esac
   done </proc/self/mountinfo
-}
-
-# Writes standard input to a file, which appears complete or not at all, even across a power cut.
-write_file() {
-  local path="$1"
-  cat >"${path}.new"
-  flush_to_disk "${path}.new"
-  mv -T -- "${path}.new" "${path}"
-  flush_to_disk "${path%/*}"
-}
-
-# Atomically replaces a file with standard input. Keeps its owner and mode, and saves the old contents as PATH.old.
-rewrite_file() {
-  local path="$1"
-  cat >"${SCRATCH}/rewritten"
-  run cp -a --backup=numbered -- "${path}" "${path}.old"
-  run cp -a -- "${path}" "${path}.new"
-  run cp -- "${SCRATCH}/rewritten" "${path}.new"
-  run flush_to_disk "${path}.old" "${path}.new"
-  run mv -T -- "${path}.new" "${path}"
-  run with_timeout 600 sync --file-system -- "${path}"
 }
 
 # Appends a line to a file, and flushes it to disk. Unlike write_file, this usually works on a full disk, because it
@@ -3894,26 +1699,6 @@ has_generated_config() {
 }
 
 # == effects.sh
-# Makes sure that the operator has confirmed each effect of a script, such as "host-2 is removed". recover.sh shows the
-# effects that a dry run finds. With --apply, the script works them out again, and stops if one is new.
-
-# Declares one effect of this script, such as the removal of a host. A dry run adds the effect to the confirmation
-# prompt of recover.sh. With --apply, exits if the operator was asked but was not shown this effect. The arguments are:
-# - subject: what is affected (a host, a database or DATABASE:NODE)
-# - effect: KIND or KIND:VALUE:VALUE. Include every value from the description: only subject and effect are compared
-# - description: the text that the operator sees
-announce_planned_effect() {
-  local subject="$1" effect="$2" description="$3"
-  if is_dry_run; then
-    add_to_summary effect subject="${subject}" effect="${effect}" text="${description}"
-  elif ! has_operator_confirmed_script; then
-    return 0
-  elif is_in_summary confirmed subject="${subject}" effect="${effect}"; then
-    record_event confirmed subject="${subject}" effect="${effect}" outcome="${description}"
-  else
-    exit_to_confirm_again "${subject} ${description}"
-  fi
-}
 
 # Exits because something has changed since the operator confirmed. recover.sh then repeats the dry run, and asks again.
 exit_to_confirm_again() {
@@ -4179,7 +1964,6 @@ flush_tree_to_disk() {
 }
 
 # == heartbeat.sh
-# Prints "Still working" whenever a script has printed nothing for a while, so that it does not appear to hang.
 
 # Starts the background process that prints "Still working", unless a parent script has already done so.
 # A subshell starts it, so that it is not a child of this script. A child, even a disowned one, could make `wait` hang:
@@ -4194,36 +1978,6 @@ start_heartbeat() {
   HEARTBEAT_PID=$(<"${SCRATCH}/heartbeat.pid")
   exec {PLAN_HEARTBEAT_FD}>"${SCRATCH}/heartbeat"
   export PLAN_HEARTBEAT_FD
-}
-
-# Kills the process that prints "Still working", and waits for it to exit.
-stop_heartbeat() {
-  if [[ -z "${HEARTBEAT_PID:-}" ]]; then return 0; fi
-  kill -KILL "${HEARTBEAT_PID}"
-  wait_for_killed_processes "${HEARTBEAT_PID}"
-}
-
-# Prints "Still working" after every 15 s of silence. Reads events from standard input: `output` resets the timer,
-# `step TITLE` names a step that is not on the screen, and `question PID` pauses the notices during a prompt. If the SSH
-# session drops during a prompt, this kills the prompting process, so that the script releases its lock.
-print_still_working_notices() {
-  local event last='output' step='' silent=0 status
-  while kill -0 "$$"; do
-    status=0
-    read -rt 15 event || status=$?
-    if ((status == 0)) && [[ "${event}" == 'step '* ]]; then
-      step=": ${event#step }"
-    elif ((status == 0)); then
-      last="${event}" silent=0
-    elif ((status <= 128)); then
-      break # the script has exited
-    elif [[ "${last}" == 'output' ]] && kill -0 "$$"; then
-      silent=$((silent + 15))
-      print_line "Still working (${silent} s)${step}"
-    elif [[ "${last}" == 'question '* ]] && has_session_dropped; then
-      kill "${last#question }" || true
-    fi
-  done
 }
 
 # Tells the process that prints "Still working" that the script has printed something, or is at a prompt.
@@ -4650,21 +2404,6 @@ report_error() {
 }
 
 # == processes.sh
-# Ends a script's background jobs when it exits. Also ends their child processes, because jobs do not forward signals.
-
-# Terminates all background jobs and their child processes. Every process is suspended first. A running process could
-# otherwise start a new child, or report an error when its child is terminated.
-stop_background_jobs() {
-  local running pid frozen
-  local -a pids
-  running=$(jobs -p)
-  frozen=$(for pid in ${running}; do freeze_process_tree "${pid}"; done)
-  read -ra pids <<<"${frozen}"
-  if ((${#pids[@]} == 0)); then return 0; fi
-  kill -TERM "${pids[@]}"
-  kill -CONT "${pids[@]}"
-  wait_for_killed_processes "${pids[@]}"
-}
 
 # Waits up to 3 s until the given processes have exited. Watches /proc/PID/cwd, which disappears as soon as a process
 # exits. /proc/PID itself can remain for seconds, until init reaps the process.
@@ -4673,18 +2412,6 @@ wait_for_killed_processes() {
   for pid in "$@"; do
     while [[ -e "/proc/${pid}/cwd" ]] && ((SECONDS < deadline)); do :; done
   done
-}
-
-# Suspends a process and its descendants, and prints their IDs. The descendants of a child script are skipped, because
-# that script stops them itself.
-freeze_process_tree() {
-  local pid="$1"
-  local child children=''
-  kill -STOP "${pid}" || return 0
-  printf '%s ' "${pid}"
-  if grep -qsx "${pid}" "${SCRATCH}"/child-script.*; then return 0; fi
-  read -r children <"/proc/${pid}/task/${pid}/children"
-  for child in ${children}; do freeze_process_tree "${child}"; done
 }
 
 # == prompts.sh
@@ -4801,8 +2528,6 @@ read_process_status() {
 } 2>/dev/null
 
 # == time.sh
-# Every wait has a time limit, which --wait-factor multiplies for a slow disk or network. Callers pass the normal number
-# of seconds, and the functions in this file multiply it by WAIT_FACTOR.
 
 # Prints the seconds since boot. Unlike the wall clock, they never jump.
 get_uptime() {
@@ -4821,9 +2546,8 @@ with_timeout() {
   tenths=$((10#${seconds/./} * ${WAIT_FACTOR:-1}))
   read -r started _ </proc/uptime
   timeout -k 3 "$((tenths / 10)).$((tenths % 10))" "${@:2}" <&0 &
-  # The exit trap does not stop a subshell's background jobs, so forward signals to the program here. Signal its whole
-  # process group, because older releases of uutils' timeout would leave the program running.
-  if ((BASHPID != $$)); then trap 'kill -- "$!" "-$!" 2>/dev/null || true; exit 130' INT TERM; fi
+  # The exit trap does not stop a subshell's background jobs, so forward signals to the program here.
+  if ((BASHPID != $$)); then trap stop_latest_job_and_exit INT TERM; fi
   wait "$!" || status=$?
   # Some versions of `timeout` report a timeout as 125 or 137. Those have other causes too, so check the elapsed time.
   if ((status == 125 || status == 137)); then
@@ -4896,47 +2620,6 @@ get_deadline() {
 }
 
 # == tools.sh
-
-# Puts the tools that ship in the bundle first in PATH, after verifying their checksums, and sets BUNDLED_TOOLS_DIR.
-use_bundled_tools() {
-  local architecture expected folder
-  if ((${#BUNDLED_TOOLS[@]} == 0)); then return; fi
-  architecture=$(uname -m)
-  architecture="${architecture/#x86_64/amd64}"
-  architecture="${architecture/#aarch64/arm64}"
-  expected=$(printf '%s\n' "${BUNDLED_TOOLS[@]}" | grep "  ${architecture}/") || expected=''
-
-  for folder in "${SELF%/*}"{,/..}; do
-    if [[ -z "${expected}" || ! -f "${folder}/SHA256SUMS" || ! -d "${folder}/tools/${architecture}" ]]; then
-      continue
-    fi
-    BUNDLED_TOOLS_DIR=$(realpath -- "${folder}/tools/${architecture}")
-    require_bundled_tool_checksums "${folder}/tools" "${architecture}" "${expected}"
-    PATH="${BUNDLED_TOOLS_DIR}:${PATH}"
-    debug "Using the bundled tools in ${BUNDLED_TOOLS_DIR}"
-    return
-  done
-  info "This copy of the bundle has no tools/${architecture}: using this host's tools"
-}
-
-# Verifies the checksums of the bundled tools. Skips the check if a parent script, such as recover.sh, has made it and
-# no tool has changed since. Hashing takes about a second, which would prolong the outage in each of phases 2 to 4.
-require_bundled_tool_checksums() {
-  local folder="$1" architecture="$2" expected="$3"
-  local files found
-  if files=$(get_file_attributes '%p %D %i %s %C@' "${BUNDLED_TOOLS_DIR}"/* 2>&1) \
-    && [[ "${PLAN_VERIFIED_TOOLS:-}" == "${expected} ${files}" ]]; then
-    return
-  fi
-  debug 'Verifying the bundled tools'
-  found=$(cd -- "${folder}" && get_output_allowing_failure '^1 .*(no such file|is a directory)' sha256sum -- "${architecture}"/*)
-  if [[ "${found}" != "${expected}" ]]; then
-    die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \
-      "copy the reviewed bundle again, or remove its tools/ to use this host's tools"
-  fi
-  require_executable_tools "${BUNDLED_TOOLS_DIR}"
-  export PLAN_VERIFIED_TOOLS="${expected} ${files}"
-}
 
 # Exits if this machine does not allow the bundled tools to be executed.
 require_executable_tools() {
@@ -5019,6 +2702,2327 @@ require_no_busybox() {
   fi
 }
 
+# ==== 2. Addresses ====================================================================================================
+# A host may come back at a different address from the one in the inventory. The variables that contain addresses are
+# rewritten when a script starts, so all other functions, and the dry run's list of changes, use the current address.
+#
+# Sets: FORMER_ADDRESS_OF, SAVED_ADDRESS_CHANGES
+# State in plan-recovery/, on disk or in etcd: addresses
+
+# == changes.sh
+
+# Prints the changes that this script may make, with current addresses and values filled in. Given '', prints every
+# change with the conditions under which it happens. Given a step's command, prints only that step's changes, for a dry
+# run. The conditions are then left out, because a dry run shows only the steps that would run.
+# Each row of CHANGES is FUNCTION|OPTION|CONDITIONS|CHANGE. A row with an OPTION is skipped unless that flag was given.
+show_planned_changes() {
+  local step_command="$1"
+  local row name flag conditions change
+  local -a printed=()
+  for row in "${CHANGES[@]}"; do
+    IFS='|' read -r name flag conditions change <<<"${row}"
+    if [[ -n "${flag}" && -z "${OPTIONS["${flag}"]:-}" ]]; then continue; fi
+    if ! is_listed "${name}" "${step_command:-${name}}"; then continue; fi
+    if [[ -z "${step_command}" ]]; then change+="${conditions}"; fi
+    if is_one_of "${change}" "${printed[@]}"; then continue; fi
+    printed+=("${change}")
+    if has_any_address_changed; then change=$(replace_former_addresses . <<<"${change}"); fi
+    change=$(fill_in_variables "${change}")
+    print_dry_run_detail "    ${change}"
+  done
+}
+
+# Replaces each %{NAME} and %{TABLE[key]} in a text with that variable's value, without running the text as shell code.
+# If a variable has no value yet, its name is printed instead.
+fill_in_variables() {
+  local filled="$1"
+  local pattern unread reference
+  for pattern in '%\{([A-Za-z_]+)\}(.*)' '%\{([A-Z_]+_OF\[[a-z0-9-]+\])\}(.*)'; do
+    unread="${filled}" filled=''
+    while [[ "${unread}" =~ ${pattern} ]]; do
+      reference="${BASH_REMATCH[1]}"
+      filled+="${unread%"${BASH_REMATCH[0]}"}${!reference:-\$${reference}}"
+      unread="${BASH_REMATCH[2]}"
+    done
+    filled+="${unread}"
+  done
+  printf '%s\n' "${filled}"
+}
+
+# == new-addresses.sh
+# A host has "moved" if its IP address differs from the inventory's. Each script begins by putting the new addresses
+# into its address variables. The rest of the script can then ignore moves.
+#
+# A script learns of moves from --address, --moved, the API's list of hosts, and the file plan-recovery/addresses.
+# Each script saves the known moves in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
+
+# Updates the address variables of hosts whose IP address has changed. Reads the file plan-recovery/addresses, and then
+# the options --moved and --address, which override it. The file comes from the first given data directory that has it.
+load_new_addresses() {
+  local directory host former address move
+  local moves="${OPTIONS[--moved]:-}"
+  declare -gA FORMER_ADDRESS_OF=()
+  for directory in "$@"; do
+    if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
+    while read -r host former address; do
+      # Apply a saved move only if the inventory still has the old address. Otherwise the bundle is newer than the move.
+      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then set_host_address "${host}" "${address}"; fi
+    done <"${directory}/plan-recovery/addresses"
+    break
+  done
+  # shellcheck disable=SC2034  # only the scripts that save address changes read it
+  SAVED_ADDRESS_CHANGES=$(if has_any_address_changed; then list_address_changes; fi)
+  if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
+  for move in ${moves//,/ }; do
+    require_valid_new_address "${move%%=*}" "${move#*=}"
+    set_host_address "${move%%=*}" "${move#*=}"
+  done
+}
+
+require_valid_new_address() {
+  local host="$1" address="$2"
+  local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
+  if [[ -z "${known}" ]]; then
+    die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
+  elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
+    die 64 "${address} is not an IP address that other hosts can reach" "to list the addresses of ${host}, run there: ip -o address"
+  elif ! is_ip_address "${known%% *}"; then
+    die 64 "the inventory has a host name for ${host} (${known%% *}), not an IP address" \
+      "make that name resolve to ${address}, and leave ${host} out of --address and --moved"
+  elif ! is_same_ip_version "${address}" "${known%% *}"; then
+    die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
+  fi
+  # Reject an address of another machine. Two hosts with the same old address run on one machine, so they may share the
+  # new address too.
+  machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
+  for other in "${!ADDRESSES_OF[@]}"; do
+    other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
+    if [[ "${other_machine}" != "${machine}" ]] && is_listed "${address}" "${other_machine} ${ADDRESSES_OF["${other}"]}"; then
+      die 78 "${address} is, or was, the address of ${other}" "give ${host} an address of its own"
+    fi
+  done
+}
+
+# Replaces a host's address in every variable that contains it, and remembers the former address. Variables that this
+# script does not define are skipped.
+set_host_address() {
+  local host="$1" address="$2"
+  local current="${ADDRESSES_OF["${host}"]%% *}" name
+  local -a names=()
+  for name in ADDRESSES_OF API_URL_OF CLIENT_URL_OF PEER_URL_OF; do
+    if declare -p "${name}" &>/dev/null; then names+=("${name}[${host}]"); fi
+  done
+  if [[ "${host}" == "${HOST:-}" ]]; then names+=(ADDRESS API_URL CLIENT_URL PEER_URL); fi
+  if [[ "${host}" == "${RECOVERY_HOST:-}" ]]; then names+=(RECOVERY_{API,ETCD,MANAGER}); fi
+  for name in "${names[@]}"; do
+    if [[ -n "${!name:-}" ]]; then printf -v "${name}" '%s' "${!name/"${current}"/${address}}"; fi
+  done
+  FORMER_ADDRESS_OF["${host}"]="${FORMER_ADDRESS_OF["${host}"]:-${current}}"
+  if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
+}
+
+# Updates the addresses of the other servers that have moved, using the API's list of hosts. For an unhealthy server,
+# the API may still list the old address, so a move that is already known takes precedence.
+detect_new_server_addresses() {
+  local host_states="$1"
+  local host state addresses known
+  while read -r host state _ addresses; do
+    if is_one_of "${host}" "${HOST}" "${RECOVERY_HOST}" || ! is_one_of "${host}" "${SERVERS[@]}"; then continue; fi
+    if has_moved "${host}" && [[ "${state}" != 'healthy' ]]; then continue; fi
+    known="${ADDRESSES_OF["${host}"]}"
+    if are_new_addresses "${addresses}" "${known}"; then set_host_address "${host}" "${addresses%% *}"; fi
+  done <<<"${host_states}"
+}
+
+# Succeeds if a host reports only IP addresses, and none of them is in the list `known`. Fails for a host that uses a
+# DNS name, because the name stays valid when the IP address changes.
+are_new_addresses() {
+  local addresses="$1" known="$2"
+  local address
+  for address in ${addresses}; do
+    if is_listed "${address}" "${known}" || ! is_ip_address "${address}"; then return 1; fi
+  done
+  [[ -n "${addresses}" ]] && is_ip_address "${known%% *}" && is_same_ip_version "${addresses%% *}" "${known%% *}"
+}
+
+# Saves the known address changes in plan-recovery/addresses, for later scripts.
+record_new_addresses() {
+  local moves
+  if ! has_any_address_changed && [[ -z "${SAVED_ADDRESS_CHANGES}" ]]; then return 0; fi
+  moves=$(list_address_changes)
+  if [[ "${moves}" != "${SAVED_ADDRESS_CHANGES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
+}
+
+has_any_address_changed() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
+
+# Succeeds if a host's IP address differs from the inventory's.
+has_moved() {
+  local host="$1"
+  [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
+}
+
+# Succeeds if this host's certificates and configuration may have an old IP address: the host has moved, or --address is
+# given. --address counts even if it matches the inventory, because the inventory may be newer than those files.
+has_own_address_changed() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
+
+# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host whose IP address differs from the one in the inventory.
+list_address_changes() {
+  local moved_host
+  for moved_host in "${!FORMER_ADDRESS_OF[@]}"; do
+    echo "${moved_host} ${FORMER_ADDRESS_OF["${moved_host}"]} ${ADDRESSES_OF["${moved_host}"]%% *}"
+  done | sort
+}
+
+# Replaces the former address of each moved host with its new address, in the lines that match a pattern. Reads standard
+# input, and prints all lines.
+replace_former_addresses() {
+  local line_pattern="$1"
+  local host former boundary program=''
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    former="${FORMER_ADDRESS_OF["${host}"]}" boundary='[^0-9A-Za-z.-]'
+    if [[ "${former}" == *:* ]]; then boundary='[^0-9A-Za-z.:]'; fi
+    program+="/${line_pattern}/s/(^|${boundary})${former//./\\.}(${boundary}|\$)/\\1${ADDRESSES_OF["${host}"]%% *}\\2/g;"
+  done
+  sed --sandbox -E "${program}"
+}
+
+# == translation.sh
+# Behind one-to-one NAT, a host's address is not on any of its network interfaces. To a script, that looks like the
+# wrong machine, or like a changed address. So the operator lists such addresses in /etc/plan-nat-addresses.
+
+list_nat_addresses() {
+  local address
+  if [[ ! -r /etc/plan-nat-addresses ]]; then return 0; fi
+  while read -r address _ || [[ -n "${address}" ]]; do
+    if [[ "${address}" == [[:alnum:]]* ]]; then get_ip_addresses "${address}" || return; fi
+  done </etc/plan-nat-addresses
+}
+
+# Succeeds if a host name or address belongs to this machine, either on a network interface or through NAT.
+is_own_address() {
+  local address="$1"
+  local translated ip_addresses ip_address
+  if has_interface_with_address "${address}"; then return 0; fi
+  translated=$(list_nat_addresses) || abort
+  if [[ -z "${translated}" ]]; then return 1; fi
+  ip_addresses=$(get_ip_addresses "${address}") || abort
+  for ip_address in ${ip_addresses}; do
+    if is_listed "${ip_address}" "${translated}"; then return 0; fi
+  done
+  return 1
+}
+
+# Prints advice for an operator whose machine is behind NAT: add its address to /etc/plan-nat-addresses.
+print_nat_advice() {
+  local address="$1"
+  echo "If a router translates ${address} to this machine (NAT): echo ${address} | tee -a /etc/plan-nat-addresses"
+}
+
+# Exits unless this machine can connect to its own translated address (hairpin NAT). The scripts reach this host's API
+# and etcd at that address, but not every router supports such connections. If the connection is refused, tries the
+# API's port on loopback. If that port is closed too, the check passes, because the Control Plane is simply stopped.
+require_hairpin_nat() {
+  local port
+  port=$(probe_port "${API_URL}")
+  if [[ "${port}" == 'silent' ]] || { [[ "${port}" == 'refused' ]] && is_listening "127.0.0.1:${API_URL##*:}"; }; then
+    die 75 "this machine cannot reach itself at ${API_URL}, although /etc/plan-nat-addresses lists that address" \
+      "if ${HOST} has moved, correct that file. Otherwise enable hairpin NAT on the router, or run (until the next reboot): ip address add ${ADDRESS} dev lo"
+  fi
+}
+
+# ==== 3. Cluster ======================================================================================================
+
+# == api.sh
+
+# Calls the Control Plane API. Takes a timeout in seconds, followed by curl's arguments.
+api_request() {
+  local seconds="$1"
+  http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
+}
+
+# Sends a GET request to the recovery host's API, and prints the response body. Fails on an HTTP error.
+api_get() {
+  local path="$1"
+  api_request 15 -f "${RECOVERY_API}${path}"
+}
+
+# Sends a GET request to the API, and prints the response as filtered by a jq program. If jq fails or prints nothing,
+# logs the reason and returns 22, which is curl's status for an HTTP error.
+api_query() {
+  local path="$1" jq_arguments=("${@:2}")
+  local body result status=0
+  body=$(api_get "${path}") || return
+  result=$(jq "${jq_arguments[@]}" <<<"${body}" 2>&1) || status=$?
+  if ! has_valid_answer '^[25] .*(jq: error \(at|parse error)|^1 .*(null|false)$|^4 $' "${status}" "${result}"; then
+    if ((status > 128)); then return "${status}"; fi
+    printf '%s\n' "${result}" >&2
+    return 1
+  fi
+  if ((status != 0)) || [[ -z "${result}" ]]; then
+    debug "Unexpected response to GET ${path}${result:+: ${result}}"
+    return 22
+  fi
+  printf '%s\n' "${result}"
+}
+
+# Prints the state of the API at a URL: serving, uninitialized (it belongs to no cluster yet), or silent (any other
+# answer, or none). /v1/version is not used for this, because it answers even without data or quorum.
+probe_api() {
+  local url="$1" seconds="${2:-5}"
+  local http_status
+  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || is_http_or_network_error \
+    || return
+  case "${http_status}" in
+    200) echo serving ;;
+    409) echo uninitialized ;;
+    *) echo silent ;;
+  esac
+}
+
+# Reads the list of hosts from the API, or fails. Sets HOST_RECORDS (the list as JSON), REGISTERED_HOSTS (the host IDs)
+# and HOST_STATES (a line ID STATE ORCHESTRATOR_ID ADDRESS... for each host).
+read_host_records() {
+  local answer
+  answer=$(api_query /v1/hosts -rc '.hosts | arrays
+    | ., (.[] | "\(.id) \(.status.state) \(.cohort.member_id) \(.peer_addresses // [] | join(" "))")') || return
+  # shellcheck disable=SC2034  # not every script reads HOST_RECORDS
+  HOST_RECORDS="${answer%%$'\n'*}" HOST_STATES=$(sed 1d <<<"${answer}") || abort
+  # shellcheck disable=SC2034  # not every script reads REGISTERED_HOSTS
+  REGISTERED_HOSTS=$(cut -d ' ' -f 1 <<<"${HOST_STATES}") || abort
+  detect_new_server_addresses "${HOST_STATES}"
+}
+
+# Like read_host_records, but exits with an error if the API does not answer.
+load_host_records() {
+  if ! read_host_records; then
+    die_timed_out "could not read the hosts from the API at ${RECOVERY_API}" \
+      "run this script again in a minute; if the API stays down, run on ${RECOVERY_HOST}: bash recover.sh"
+  fi
+  debug "Registered hosts: ${REGISTERED_HOSTS//$'\n'/ }"
+}
+
+# Prints the Swarm node ID in a host's record in the Control Plane, or nothing.
+get_registered_swarm_node_id() {
+  local host="$1"
+  awk -v host="${host}" '$1 == host "" && $3 != "null" { print $3 }' <<<"${HOST_STATES}"
+}
+
+# Succeeds if the Control Plane has a record of the host.
+is_registered() {
+  local host="$1"
+  is_listed "${host}" "${REGISTERED_HOSTS}"
+}
+
+# Prints a field of a host's record in the Control Plane, given as a jq path, or nothing.
+get_host_field() {
+  local host="$1" path="$2"
+  jq -r --arg id "${host}" ".[] | select(.id == \$id) | ${path} // empty" <<<"${HOST_RECORDS}"
+}
+
+wait_for_healthy_hosts() {
+  local now
+  now=$(date +%s)
+  if ! poll_until "${DEADLINE_FRESH}" 'healthy hosts' healthy probe_health_of_hosts "${now}" "$@"; then
+    die_timed_out "timed out after $((DEADLINE_FRESH * WAIT_FACTOR)) s waiting for healthy hosts: ${LAST_STATE}" \
+      'check that the host is up and its clock is right, run bash recover.sh there, then run this script again'
+  fi
+}
+
+# Prints `healthy` if all the given hosts are healthy, and otherwise the first problem. The API's word is not enough,
+# because it lists a dead host as healthy for another 30 s. So each host must also answer on its own API, or have sent a
+# heartbeat after the Unix time in the first argument.
+probe_health_of_hosts() {
+  local since="$1"
+  local statuses
+  statuses=$(api_query /v1/hosts -r '.hosts[] | "\(.id) \(.status.state) \(.status.updated_at)"') || return
+  query_each_in_parallel "${*:2}" probe_host_health "${since}" "${statuses}" | print_first_unhealthy_status
+}
+
+# Prints `healthy` if the API lists a host as healthy and the host shows signs of life. Otherwise prints the problem.
+probe_host_health() {
+  local since="$1" statuses="$2" host="$3"
+  local entry state updated_at reported api_state
+  entry=$(sed -n "s/^${host} //p" <<<"${statuses}") || return
+  read -r state updated_at <<<"${entry}"
+  if [[ "${state}" != 'healthy' ]]; then
+    echo "${host} is ${state:-not listed}"
+  elif reported=$(date -d "${updated_at}" +%s) && ((reported > since)); then
+    echo healthy
+  else
+    api_state=$(probe_api "${API_URL_OF["${host}"]:-}" 3) || return
+    if [[ "${api_state}" == 'serving' ]]; then echo healthy; else echo "${host} has not reported since ${updated_at}"; fi
+  fi
+}
+
+# Reads one health status per line, and prints the first unhealthy status. If there is none, prints `healthy`.
+print_first_unhealthy_status() { awk '$0 != "healthy" && first == "" { first = $0 } END { print first == "" ? "healthy" : first }'; }
+
+# Exits unless this machine has the certificate files for calling the API. An API without TLS needs none.
+require_api_certificates() {
+  local argument
+  for argument in "${API_TLS[@]}"; do
+    if [[ "${argument}" == /* && ! -s "${argument}" && ! -s "${SCRATCH}/backup/files${argument}" ]]; then
+      die 78 "${argument}, which is needed to call the API, is missing" 'copy that file to this machine'
+    fi
+  done
+}
+
+# == etcd-client.sh
+
+# Runs etcdctl with the default timeout.
+etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
+
+# Runs etcdctl with a timeout in seconds. On failure, saves etcdctl's arguments and the calling line numbers in a file.
+# exit_after_failed_query uses that file to name the failed request.
+etcdctl_within() {
+  local seconds="$1"
+  local limit status=0
+  seconds=$(add_time_for_name_lookup "${seconds}") || return
+  limit="$((seconds * ${WAIT_FACTOR:-1}))s"
+  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${limit}" --command-timeout "${limit}" "${@:2}" || status=$?
+  if ((status != 0)) && [[ -n "${SCRATCH:-}" ]]; then
+    printf '%s\n' "${BASH_LINENO[*]}" "${*:2}" >"${SCRATCH}/failed-etcd-request"
+  fi
+  return "${status}"
+}
+
+# Adds 10 s to a timeout if etcdctl's endpoint is a host name. The name lookup counts towards etcdctl's timeout, and
+# takes 5 s for each dead name server.
+add_time_for_name_lookup() {
+  local seconds="$1"
+  if [[ "${ETCDCTL_ENDPOINTS:-}" =~ //[0-9.-]*[A-Za-z][^/:]*:[0-9]+$ ]]; then seconds=$((seconds + 10)); fi
+  echo "${seconds}"
+}
+
+# Prints ID, PEER_URL, `voter` or `learner`, and NAME for each etcd member. A member that has never started has no name,
+# and is listed as a learner. This parses etcdctl's text output rather than JSON, because jq rounds 64-bit IDs.
+get_etcd_members() {
+  etcdctl_timed member list \
+    | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
+}
+
+# Prints the names of etcd's voting members.
+get_voters() { get_etcd_members | awk '$3 == "voter" { print $4 }' | sort; }
+
+# Prints the etcd members that have a server's name or peer URL, in the format of get_etcd_members.
+get_etcd_members_of_host() {
+  local host="$1"
+  get_etcd_members | awk -v name="${host}" -v url="${PEER_URL_OF["${host}"]}" \
+    '$4 == name "" || index("," $2 ",", "," url ",")'
+}
+
+# Prints a server's role in the etcd cluster: voter, learner or absent.
+probe_etcd_member_role() {
+  local host="$1"
+  local entry role
+  entry=$(get_etcd_members_of_host "${host}" 2>/dev/null) || return
+  read -r _ _ role _ <<<"${entry}"
+  echo "${role:-absent}"
+}
+
+# Tells the operator how many servers are voting members, and how many server failures the cluster can survive.
+report_fault_tolerance() {
+  local count="$1"
+  local state
+  state="${count} of ${#SERVERS[@]} servers are voting members"
+  if ((count == 1)); then state="1 of ${#SERVERS[@]} servers is a voting member"; fi
+  if ((count < 3)); then
+    state+='; the cluster cannot survive another server failure'
+  else
+    state+="; the cluster tolerates the loss of $(((count - 1) / 2)) of them"
+  fi
+  advise "${state}"
+  record_event voters text="${state}"
+  add_to_summary cluster text="${state}"
+  # recover.sh adds the servers one at a time, so having two voting members is normal for a while. Under recover.sh,
+  # the warning therefore waits until the final verification.
+  if ((count == 2)) && { ! is_run_by_recover_sh || [[ "${JOB}" == 'verify' ]]; }; then
+    warn 'with two voting members, stopping either loses quorum. Add a third as soon as you can'
+  fi
+}
+
+# Prints the prefix of all the Control Plane's etcd keys (its etcd_key_root), which is usually empty. To find the
+# prefix, this searches for the key that ends in /hosts/HOST.
+get_etcd_key_prefix() {
+  local suffix="/hosts/${HOST}"
+  local key
+  key=$(etcdctl_timed get --keys-only "${suffix}") || return
+  if [[ -z "${key}" ]]; then
+    key=$(etcdctl_timed get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
+  fi
+  printf '%s\n' "${key%"${suffix}"}"
+}
+
+# Prints the Control Plane's value for an etcd key such as /databases/ID, or nothing. Decompresses large values.
+get_control_plane_etcd_value() {
+  local key="$1"
+  local root
+  root="${KEY_ROOT-$(get_etcd_key_prefix)}" || return
+  etcdctl_timed get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
+}
+
+# == etcd-server.sh
+
+# Succeeds if an error from etcdctl means a wrong user or password. The text has to be matched, because etcdctl has no
+# separate exit status for that.
+is_login_denied() {
+  local error="$1"
+  [[ "${error}" == *'authentication failed'* ]]
+}
+
+# == members.sh
+
+# Calls one of etcd's HTTP endpoints. These work without quorum, because they need only a client certificate. etcdctl
+# fails without quorum, because it must log in, and a login needs quorum.
+etcd_http_request() {
+  local seconds="$1"
+  http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
+}
+
+# Asks the etcd member at a client URL whether it has a leader. Prints yes, no, or silent if there is no usable answer.
+probe_etcd_has_leader() {
+  local client_url="$1" seconds="${2:-2}"
+  local health
+  health=$(etcd_http_request "${seconds}" "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") \
+    || is_http_or_network_error || return
+  case "${health}" in
+    *'"health":"true"'*) echo yes ;;
+    *'RAFT NO LEADER'*) echo no ;;
+    *) echo silent ;;
+  esac
+}
+
+# Prints the voting members that an etcd member knows of, separated by commas. This asks the peer port, which answers
+# even without a leader.
+get_known_voters() {
+  local peer_url="$1" seconds="${2:-5}"
+  etcd_http_request "${seconds}" --http1.1 "${peer_url}/members" \
+    | jq -ner 'input | map(select(.isLearner | not) | .name // "" | sub("^$"; "(unstarted)"))
+        | select(length > 0) | join(",")' 2>/dev/null
+}
+
+# Prints an etcd member's current revision, read from its /metrics endpoint.
+get_revision_from_metrics() {
+  local client_url="$1" seconds="${2:-5}"
+  etcd_http_request "${seconds}" "${client_url}/metrics" \
+    | awk '$1 == "etcd_debugging_mvcc_current_revision" { printf "%.0f\n", $2; found = 1 } END { exit !found }'
+}
+
+# Prints an etcd member's revision, read from its peer port. This works even if the member has had no leader since it
+# started. Its client port does not answer in that state.
+get_revision_from_peer_port() {
+  local peer_url="$1" seconds="${2:-${DEADLINE_ETCD}}"
+  etcd_http_request "${seconds}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
+    | jq -ne 'input.header.revision | numbers' 2>/dev/null
+}
+
+# Prints the state of a server, from the first of its addresses that answers:
+#   serving                          it has a leader
+#   running REVISION VOTERS LEADER   its etcd answers, but shows no leader. REVISION may be `unknown`. LEADER is `no`
+#                                    if etcd reported "no leader", or `silent` if only its peer port answers
+#   uninitialized                    it has no data
+#   unreachable                      no port accepts a connection, which does not prove that it is off
+#   unknown                          a port is open, but there is no usable answer
+# The default connection timeout, 1.3 s, leaves time for TCP to retransmit one lost packet.
+probe_server() {
+  local host="$1" seconds="${2:-1.3}"
+  local addresses="${ADDRESSES_OF["${host}"]}" address api_url client_url peer_url listening
+  # If this host's IP address has changed, its certificate may not cover the new one yet, so probe it on loopback.
+  if [[ "${host}" == "${HOST}" ]] && has_own_address_changed; then addresses='127.0.0.1'; fi
+  for address in ${addresses}; do
+    api_url=$(get_url_with_address "${API_URL_OF["${host}"]}" "${address}") || return
+    client_url=$(get_url_with_address "${CLIENT_URL_OF["${host}"]}" "${address}") || return
+    peer_url=$(get_url_with_address "${PEER_URL_OF["${host}"]}" "${address}") || return
+    listening=$(get_listening_endpoints "${seconds}" "${api_url}" "${client_url}" "${peer_url}") || return
+    if [[ -n "${listening}" ]]; then
+      probe_server_at_urls "${api_url}" "${client_url}" "${peer_url}" || return
+      return
+    fi
+  done
+  echo unreachable
+}
+
+# Does the work of probe_server for one address with an open port. If etcd has not said whether it has a leader, the API
+# is asked too, because it serves only with quorum.
+probe_server_at_urls() {
+  local api_url="$1" client_url="$2" peer_url="$3"
+  local state api_state='silent'
+  state=$(probe_etcd_member "${client_url}" "${peer_url}") || return
+  if [[ "${state}" == 'unknown' || "${state}" == *' silent' ]]; then api_state=$(probe_api "${api_url}" 2) || return; fi
+  case "${api_state}:${state}" in
+    serving:* | uninitialized:unknown) echo "${api_state}" ;;
+    *) echo "${state}" ;;
+  esac
+}
+
+# Prints the state of one etcd member: `serving`, `running ...` or `unknown`, as described for probe_server. Every script
+# of a recovery, and triage.sh, judges a member with this probe. `seconds` optionally limits each request.
+probe_etcd_member() {
+  local client_url="$1" peer_url="$2" seconds="${3:-}"
+  local has_leader voters revision
+  has_leader=$(probe_etcd_has_leader "${client_url}" "${seconds}") || return
+  if [[ "${has_leader}" == 'yes' ]]; then
+    echo serving
+  elif voters=$(get_known_voters "${peer_url}" "${seconds}"); then
+    if [[ "${has_leader}" == 'silent' ]] || ! revision=$(get_revision_from_metrics "${client_url}" "${seconds}"); then
+      revision=$(retry_once get_revision_from_peer_port "${peer_url}" "${seconds}") || revision='unknown'
+    fi
+    echo "running ${revision} ${voters} ${has_leader}"
+  else
+    echo unknown
+  fi
+}
+
+# Probes a server, and prints its name and state on one line, such as `host-2 serving`.
+describe_server() {
+  local seconds="$1" host="$2"
+  printf '%s ' "${host}"
+  probe_server "${host}" "${seconds}"
+}
+
+# == voters.sh
+
+# Prints NAME CLIENT_URLS for each voting member. The peer port is tried first, because it needs no login. etcdctl is
+# the fallback, because a client host may be unable to reach the peer port.
+list_voting_members() {
+  local voters
+  voters=$(etcd_http_request 5 --http1.1 "${PEER_URL_OF["${RECOVERY_HOST}"]}/members" \
+    | jq -ner '[input[] | select(.name and (.isLearner | not)) | "\(.name) \(.clientURLs | join(","))"][]' 2>/dev/null) \
+    || voters=$(etcdctl_timed member list | awk -F ', ' '$2 == "started" && $NF == "false" { print $3, $5 }') || return
+  echo "${voters}"
+}
+
+# ==== 4. Service ======================================================================================================
+
+# == credentials.sh
+
+# Prints an error message if any credential file in a data directory is empty or truncated. The Control Plane does not
+# fsync these files, so a power cut soon after the host has joined can damage them.
+describe_damaged_credentials() {
+  local directory="$1"
+  local damaged
+  damaged=$(list_damaged_credential_files "${directory}") || return
+  if [[ -z "${damaged}" ]]; then return 0; fi
+  echo "the credentials in ${directory} are empty or incomplete (${damaged}), so the Control Plane cannot start here. A power cut soon after a join can cause this"
+}
+
+# Exits if ca.crt is the only damaged credential file. That case has a simple fix: copy the file from any other host.
+require_intact_ca_certificate() {
+  local directory="$1"
+  local damaged
+  damaged=$(list_damaged_credential_files "${directory}")
+  if [[ "${damaged}" == 'ca.crt' ]]; then
+    die 78 "${directory}/certificates/ca.crt is empty or incomplete" \
+      'copy certificates/ca.crt from another host of the cluster or from a backup archive, then run this script again'
+  fi
+}
+
+# Prints the names of the empty or truncated credential files in a data directory, separated by commas.
+list_damaged_credential_files() {
+  local directory="$1"
+  local file damaged=''
+  if ! has_generated_config "${directory}"; then return 0; fi
+  if is_file_truncated "${directory}/generated.config.json" '\}[[:space:]]*$'; then damaged='generated.config.json'; fi
+  for file in "${directory}"/certificates/{ca.crt,etcd-{user,server}.{crt,key}}; do
+    if is_file_truncated "${file}" '-----END [A-Z0-9 ]+-----'; then damaged+="${damaged:+, }${file##*/}"; fi
+  done
+  echo "${damaged}"
+}
+
+# Succeeds if a file is readable but cut short, which means that it lacks the given ending (a regular expression).
+is_file_truncated() {
+  local file="$1" ending="$2"
+  local text
+  [[ -r "${file}" ]] || return
+  IFS= read -rd '' text <"${file}" || true # stops at a NUL byte, which a power cut can leave in a file
+  [[ ! "${text}" =~ ${ending} ]]
+}
+
+# Exports the etcd credentials from a data directory for etcdctl. The password goes into the environment, because any
+# user can read a command line.
+load_credentials() {
+  local directory="$1"
+  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
+  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
+  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
+  export ETCDCTL_USER=''
+  if [[ ! -r "${directory}/generated.config.json" ]]; then return 1; fi
+  ETCDCTL_USER=$(jq -Rsr 'fromjson? | objects | select(.etcd_username and .etcd_password)
+    | "\(.etcd_username):\(.etcd_password)"' "${directory}/generated.config.json") || abort
+  [[ -n "${ETCDCTL_USER}" ]]
+}
+
+# == hosts.sh
+# Decides at run time which host this machine is, which host is the recovery host, and which host a script acts on. (A
+# script in a host's own folder has that host's values compiled in.) These functions only pick hosts from the inventory.
+# The preflight checks then verify the choice.
+
+# Sets RECOVERY_HOST to the first of these that exists: the option --recovery-host, the only recovery host that the
+# inventory allows, or this function's argument.
+select_recovery_host() {
+  local host="${1:-}"
+  if ((${#RECOVERY_HOSTS[@]} == 1)); then host="${RECOVERY_HOSTS[0]}"; fi
+  host="${OPTIONS['--recovery-host']:-${host}}"
+  if [[ -z "${host}" ]]; then
+    die 64 'this script needs to know which server is the recovery host' 'add --recovery-host HOST, or run bash recover.sh, which finds it'
+  fi
+  require_possible_recovery_host "${host}"
+  use_recovery_host "${host}"
+}
+
+# Sets RECOVERY_HOST, and exits if this host is the recovery host. A server can rejoin only through another server.
+select_other_recovery_host() {
+  select_recovery_host ''
+  if [[ "${RECOVERY_HOST}" == "${HOST}" ]]; then
+    die 64 "${HOST} is the recovery host, and this script is for the other servers" 'run bash recover.sh, which chooses the script'
+  fi
+}
+
+# Exits if this bundle cannot use the given host as the recovery host.
+require_possible_recovery_host() {
+  local host="$1"
+  if ! is_one_of "${host}" "${SERVERS[@]}"; then
+    die 64 "${host} is not a server" "choose from: ${RECOVERY_HOSTS[*]}"
+  elif ! is_one_of "${host}" "${RECOVERY_HOSTS[@]}"; then
+    die 64 "this bundle can recover only on ${RECOVERY_HOSTS[*]}" "recover on ${host} ${OTHER_BUNDLE_ADVICE}, or else on ${RECOVERY_HOSTS[*]}"
+  fi
+}
+
+# Sets RECOVERY_HOST and its endpoints. Also sets PLAN, the prefix in the names of the recovery directories.
+# shellcheck disable=SC2034  # no script reads all of these
+use_recovery_host() {
+  local address
+  RECOVERY_HOST="$1"
+  PLAN="${CLUSTER}-${RECOVERY_HOST}-${RUN_DIGEST}" PREPARE_SCRIPT="${RECOVERY_HOST}/1-prepare.sh"
+  RECOVERY_API="${API_URL_OF["${RECOVERY_HOST}"]}" RECOVERY_ETCD="${CLIENT_URL_OF["${RECOVERY_HOST}"]}"
+  address="${RECOVERY_API#*://}"
+  RECOVERY_MANAGER="${address%:*}:2377"
+  set_rejoin_advice "${HOST}"
+}
+
+# Sets REJOIN_ADVICE to what the operator can do if a host has lost its credentials.
+# shellcheck disable=SC2034  # only some scripts read it
+set_rejoin_advice() {
+  local host="$1"
+  REJOIN_ADVICE="run on ${RECOVERY_HOST}: bash recover.sh --replace ${host} --remove-running ${host}; then on ${host}: bash recover.sh"
+  if [[ "${host}" == "${RECOVERY_HOST}" ]]; then REJOIN_ADVICE="restore the credentials of ${host} from a backup archive"; fi
+}
+
+# == power-cut.sh
+# After a power cut, a wrong clock or a read-only disk can look like damaged data or a broken cluster. These checks
+# report the real cause first.
+
+# Exits unless the current time is within a certificate's validity period. Skips a certificate that cannot be read.
+require_clock_in_cert_validity() {
+  local certificate="$1" fix="$2"
+  local dates first last now
+  if ! is_certificate "${certificate}"; then return 0; fi
+  dates=$(call_openssl x509 -noout -dates -in "${certificate}" | cut -d = -f 2)
+  first=$(date -d "${dates%$'\n'*}" +%s)
+  last=$(date -d "${dates#*$'\n'}" +%s)
+  now=$(date +%s)
+  if ((now >= first && now <= last)); then return 0; fi
+  now=$(date -u '+%b %e %T %Y GMT')
+  die 78 "the clock says ${now}, but ${certificate} is valid from ${dates/$'\n'/ to }" "${fix}"
+}
+
+require_writable_directory() {
+  local directory="$1"
+  if [[ -d "${directory}" && ! -w "${directory}" ]]; then
+    die 78 "${directory} is read-only" \
+      "check its file system (findmnt -T ${directory@Q}, dmesg), and remount it read-write or reboot; then run this script again"
+  fi
+}
+
+# == swarm/docker.sh
+
+# Runs a Docker command, and retries it on failure, because a Swarm is unreliable for a minute after it loses managers.
+# A command is not repeated if it has taken effect despite its error. A permanent error, such as "not found", ends the
+# script. Such errors are recognized by their text, because Docker has no separate exit status for them.
+docker_retry() {
+  local error_file="${SCRATCH}/docker-error.${BASHPID}" limit="${DEADLINE_SWARM}"
+  local output error deadline now spec_before LAST_STATE reported=''
+  # Allow more time for --constraint-add, which pins a service to a manager that has just joined. The join of a manager
+  # in another region can block changes to the Swarm for minutes.
+  if is_one_of --constraint-add "$@"; then limit="${DEADLINE_JOIN}"; fi
+  spec_before=$(get_spec_before_update "$@") || return
+  deadline=$(get_deadline "${limit}") || return
+  until { output=$(docker_once "$@"); } 2>"${error_file}"; do
+    error=$(tail -n 1 -- "${error_file}") || return
+    now=$(get_uptime) || return
+    if grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
+      die 75 "docker $* failed: ${error}" 'check docker info, then run this script again'
+    elif ((now >= deadline)); then
+      die_timed_out "docker $* failed: ${error:-no answer}" \
+        'check docker info, then run this script again; if Docker hangs: systemctl restart docker'
+    fi
+    if [[ -z "${reported}" ]]; then
+      info "Retrying docker ${*:1:2} for up to $((limit * ${WAIT_FACTOR:-1})) s: ${error:-no answer}"
+    fi
+    reported='yes'
+    # "Out of sequence" only means that the Swarm has changed the same object at that moment, which soon passes.
+    if [[ "${error}" == *'update out of sequence'* ]]; then sleep 0.2; else sleep 3; fi
+    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" 'run systemctl restart docker here' \
+      'done|repeatable' probe_docker_command_effect "${spec_before}" "$@"
+    if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
+  done
+  if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
+}
+
+# Runs a Docker command without retries, for probes. The timeout allows for Docker's 20 s wait for a Swarm leader.
+docker_once() { with_timeout 30 'docker' "$@"; }
+
+# Caches the output of "docker info" in DOCKER_INFO, because that command can take 20 s while the Swarm has no leader.
+load_docker_info() { DOCKER_INFO=$(docker_retry info --format '{{json .}}'); }
+
+# Prints a value from the cached output of "docker info". The argument is a jq filter.
+get_docker_info() {
+  local filter="$1"
+  jq -r "${filter} // empty" <<<"${DOCKER_INFO}"
+}
+
+# Prints the IDs of the running containers of this host's Control Plane.
+get_control_plane_containers() { docker_retry ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
+
+# Prints the newest container of this host's service as JSON, or nothing if there is none.
+get_latest_container() {
+  local id container
+  for _ in 1 2 3 4 5; do # Swarm may replace the container between "ps" and "inspect"
+    id=$(docker_retry ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}")
+    if [[ -z "${id}" ]]; then return; fi
+    if container=$(docker_once inspect "${id}" 2>&1); then
+      jq -c '.[0]' <<<"${container}"
+      return
+    fi
+  done
+  die 75 "could not inspect container ${id}: ${container}" 'run this script again in a minute'
+}
+
+get_service_names() { docker_retry service ls --format '{{.Name}}'; }
+
+# Prints a value of a service's spec, given as a jq filter, or nothing.
+get_service_spec() {
+  local service="$1" filter="$2"
+  docker_retry service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
+}
+
+# Prints a Swarm service's replica count. Gives up after 3 s, rather than wait for the Swarm to find a leader.
+probe_replicas() {
+  local service="$1"
+  with_timeout 3 'docker' service inspect "${service}" | jq -ne 'input[0].Spec.Mode.Replicated.Replicas | numbers'
+} 2>/dev/null
+
+# == swarm/installation.sh
+# How the Control Plane is installed on this host: its version and the files that it reads.
+
+# Translates paths inside a container, read from standard input, to paths on this host, using the container's mounts.
+map_container_paths() {
+  local mounts="$1"
+  jq -Rr --argjson mounts "${mounts}" '. as $path
+    | $mounts | map(select(.Destination as $target | "\($path)/" | startswith("\($target)/")))
+    | max_by(.Destination | length) | values | .Source + $path[(.Destination | length):]'
+}
+
+# == swarm/new-address.sh
+
+# Succeeds if this host has a new IP address, but its Swarm node still advertises the old one. A Swarm node keeps its
+# first address, even after --force-new-cluster. An advertised address is not stale while the machine still has it, as
+# when the Swarm runs on a separate network.
+has_stale_swarm_address() {
+  local address docker_root
+  has_own_address_changed || return 1
+  address=$(get_docker_info .Swarm.NodeAddr) || abort
+  if [[ -z "${address}" ]]; then
+    docker_root=$(get_docker_info .DockerRootDir) || abort
+    if [[ ! -s "${docker_root}/swarm/docker-state.json" ]]; then return 1; fi
+    address=$(jq -r 'first(.AdvertiseAddr, .LocalAddr | select(. != ""))' "${docker_root}/swarm/docker-state.json") \
+      || abort
+    if [[ "${address}" =~ ^\[(.*)\]|^([0-9.]+): ]]; then address="${BASH_REMATCH[1]}${BASH_REMATCH[2]}"; fi
+  fi
+  is_ip_address "${address}" && ! is_own_address "${address}"
+} 2>/dev/null
+
+# Passes a patroni.yaml through unchanged. Only systemd needs a pg_hba edit when a host's IP address changes. On Swarm,
+# instances connect over their database's own network, whose addresses stay the same.
+allow_new_addresses_in_pg_hba() { cat; }
+
+# Does nothing on Swarm, where a Postgres certificate stays valid when the host's IP address changes. The certificate
+# contains no IP address, only the instance's name on the database's network.
+renew_instance_certificate() { :; }
+
+# == swarm/placement.sh
+
+# Prints the ID of the Swarm node to which a service is pinned by a node.id constraint, or nothing.
+get_pinned_node() {
+  local service="$1"
+  get_service_spec "${service}" '.TaskTemplate.Placement.Constraints[]? | capture("^ *node.id *== *(?<id>[^ ]+)").id'
+}
+
+# Prints the state of a Swarm node, such as ready or down.
+probe_swarm_node_state() {
+  local node="$1"
+  docker_once node inspect --format '{{.Status.State}}' "${node:-none}" | grep .
+} 2>/dev/null
+
+# Declares an effect for the operator to confirm: a new Swarm node replaces the host's old node, which is removed.
+announce_swarm_node_replacement() {
+  local host="$1"
+  announce_planned_effect "${host}" replaces-node 'joins as a new node, which replaces its former node in the Swarm'
+  add_irreversible_effect "removing the former node of ${host} from the Swarm"
+}
+
+# Succeeds if Docker reports that a Swarm node does not exist, such as a node of an earlier Swarm. Fails on any other
+# error, because the node may then still exist.
+is_unknown_swarm_node() {
+  local node="$1"
+  local error
+  if error=$(docker_once node inspect "${node}" 2>&1 >/dev/null); then return 1; fi
+  [[ "${error,,}" == *'no such node'* || "${error}" == *"node ${node} not found"* ]]
+}
+
+# == swarm/power-cut.sh
+
+# Exits unless Docker's data directory is writable, and the Swarm certificate is valid according to the clock.
+# With the argument `force-new-cluster`, accepts an expired certificate if forcing a new Swarm cluster can renew it.
+# The directory's path comes from daemon.json: "docker info" needs a running Docker, and takes 20 s without a leader.
+require_usable_machine() {
+  local purpose="${1:-}"
+  local docker_root='' certificate
+  if [[ -f /etc/docker/daemon.json ]]; then
+    docker_root=$(jq -Rsr 'fromjson? | objects | ."data-root" | strings' /etc/docker/daemon.json)
+  fi
+  require_writable_directory "${docker_root:=/var/lib/docker}"
+  certificate="${docker_root}/swarm/certificates/swarm-node.crt"
+  if [[ "${purpose}" == 'force-new-cluster' ]] && can_renew_expired_swarm_cert "${certificate}"; then
+    warn "this node's Swarm certificate has expired; if the clock (date) is wrong, stop and set it first. Do not restart Docker or this machine: forcing a new Swarm cluster renews the certificate, but only while this manager is still running"
+    return
+  fi
+  require_clock_in_cert_validity "${certificate}" \
+    'if the time is wrong, set the clock (timedatectl), run systemctl restart docker, then run this script again. If the clock is right, do not restart Docker: see errors.md'
+}
+
+# Succeeds if the Swarm certificate has expired, but "docker swarm init --force-new-cluster" can still renew it. That
+# works only while this manager is still running, because Docker cannot restart a manager with an expired certificate. A
+# Swarm without a leader does not renew certificates by itself.
+can_renew_expired_swarm_cert() {
+  local certificate="$1"
+  local end now DOCKER_INFO
+  if ! is_certificate "${certificate}"; then return 1; fi
+  end=$(call_openssl x509 -noout -enddate -in "${certificate}") || abort
+  end=$(date -d "${end#*=}" +%s) || abort
+  now=$(date +%s) || abort
+  if ((now <= end)); then return 1; fi
+  load_docker_info || abort
+  is_true .Swarm.ControlAvailable <<<"${DOCKER_INFO}"
+}
+
+# Exits if a service's node.hostname constraint does not match this machine, because Swarm would not start the service
+# here. That happens when a machine is renamed. The argument is the output of "docker service inspect".
+require_placement_matches_host() {
+  local service="$1"
+  local constraints
+  if [[ "${service}" != *node.hostname* ]]; then return 0; fi
+  constraints=$(jq -r '.[0].Spec.TaskTemplate.Placement.Constraints[]?' <<<"${service}")
+  require_hostname_constraints_met "${constraints}"
+}
+
+# Exits if a node.hostname placement constraint does not match this machine's host name. Like Swarm, this ignores case.
+require_hostname_constraints_met() {
+  local constraints="$1"
+  local constraint wanted current node DOCKER_INFO="${DOCKER_INFO:-}"
+  if [[ -z "${DOCKER_INFO}" ]]; then load_docker_info; fi
+  current=$(get_docker_info .Name)
+  node=$(get_docker_info .Swarm.NodeID)
+  while IFS= read -r constraint; do
+    if [[ ! "${constraint// /}" =~ ^node\.hostname==(.+) ]]; then continue; fi
+    wanted="${BASH_REMATCH[1]}"
+    if [[ "${wanted,,}" == "${current,,}" ]]; then continue; fi
+    die 78 "${SERVICE} is constrained to the host name ${wanted}, but this machine is called ${current}, so it would not start" \
+      "run hostnamectl set-hostname ${wanted}; systemctl restart docker. Or, if the Swarm has a leader, keep the name and run: docker service update --detach --constraint-rm ${constraint@Q} --constraint-add node.id==${node} ${SERVICE}; then run this script again"
+  done <<<"${constraints}"
+}
+
+# Exits unless this machine's host name meets the placement constraints of its service, if those can be read.
+require_own_service_placeable() {
+  local service
+  service=$(probe_own_service) || return 0 # needs a Swarm manager with quorum
+  require_placement_matches_host "${service}"
+}
+
+# == swarm/registry.sh
+
+# Succeeds if an image reference has a tag. A colon before the last slash belongs to the registry's port.
+has_image_tag() {
+  local name="${1%@*}"
+  [[ "${name##*/}" == *:* ]]
+}
+
+# == swarm/repetition.sh
+# Decides whether to retry a Docker command after a timeout, when the command may have taken effect anyway. Most
+# commands are safe to repeat. The exceptions are:
+# - service update --force, which would restart the service again
+# - service update --constraint-add, which would add a duplicate
+# - service update --mount-add, after which a lost server's service would never start when the server returns
+# - swarm leave, node update --label-rm, service create and service rm, which fail the second time
+
+# Prints a service's current spec if the arguments are a "docker service update" that must not run twice. Otherwise
+# prints nothing. If the update times out, the caller compares the specs to learn whether it has taken effect.
+get_spec_before_update() {
+  local unrepeatable='^service update (.* )?--(force|constraint-add|mount-add) '
+  if [[ "$*" =~ ${unrepeatable} ]]; then
+    docker_retry service inspect "${*: -1}" | jq -c '.[0].Spec'
+  fi
+}
+
+# Checks a Docker command that has reported a failure. Prints `done` if it has taken effect anyway, or `repeatable` if
+# it may be run again.
+probe_docker_command_effect() {
+  local spec_before="$1" command="${*:2}" target="${*: -1}"
+  local is_done='false' name
+  if [[ -n "${spec_before}" ]]; then
+    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old') || return
+  elif [[ "${command}" == 'swarm leave '* ]]; then
+    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"') || return
+  elif [[ "${command}" =~ ^node\ update\ --label-rm\ ([^ ]+) ]]; then
+    name="${BASH_REMATCH[1]}"
+    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null') || return
+  elif [[ "${command}" =~ ^service\ create\ .*--name\ ([^ ]+) ]]; then
+    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false) || return
+  elif [[ "${command}" == 'service rm '* ]]; then
+    is_done=$(probe_service_existence "${target}" false true) || return
+  fi
+  case "${is_done}" in
+    true) echo 'done' ;;
+    false) echo repeatable ;;
+    *) return 1 ;;
+  esac
+} 2>/dev/null
+
+# Checks whether a Swarm service exists, and prints the word `if_present` or `if_absent`. Fails if Docker cannot tell.
+probe_service_existence() {
+  local service="$1" if_present="$2" if_absent="$3"
+  local error
+  if error=$(docker_once service inspect "${service}" 2>&1 >/dev/null); then
+    echo "${if_present}"
+  elif [[ "${error,,}" == *'no such service'* ]]; then
+    echo "${if_absent}"
+  else
+    return 1
+  fi
+}
+
+# == swarm/service.sh
+
+# Exits if Docker, which runs the Control Plane, is not installed.
+require_orchestrator_installed() { require_commands 'docker'; }
+
+# Prints running or stopped for this host's Control Plane.
+get_service_state() {
+  local containers
+  containers=$(get_control_plane_containers) || return
+  if [[ -n "${containers}" ]]; then echo running; else echo stopped; fi
+}
+
+# Prints "docker service inspect" for this host's Control Plane, without waiting for the Swarm to find a leader.
+probe_own_service() { with_timeout 3 'docker' service inspect "${SERVICE}"; } 2>/dev/null
+
+# Exits if the Control Plane's ports differ from the inventory's. Its environment overrides its configuration file.
+require_ports_match_inventory() {
+  local subject="$1" environment="$2" config="$3"
+  local key variable port
+  local -A planned=([http.port]="${API_URL##*:}")
+  local -A purpose_of=([http.port]='its API' [etcd_server.client_port]='etcd' [etcd_server.peer_port]='its etcd peers')
+  if is_one_of "${HOST}" "${SERVERS[@]}"; then
+    planned+=([etcd_server.client_port]="${CLIENT_URL##*:}" [etcd_server.peer_port]="${PEER_URL##*:}")
+  fi
+  for key in "${!planned[@]}"; do
+    variable="PGEDGE_${key/./__}"
+    port=$(sed -n "s/^${variable^^}=//p" <<<"${environment}" | tail -n 1)
+    if [[ -z "${port}" && -f "${config}" ]]; then port=$(jq -Rsr "try fromjson.${key} | values" "${config}"); fi
+    if [[ -n "${port}" && "${port}" != "${planned["${key}"]}" ]]; then
+      die 78 "${subject} serves ${purpose_of["${key}"]} on port ${port}, not ${planned["${key}"]}" \
+        'correct the inventory, and compile again'
+    fi
+  done
+}
+
+# Prints the path on this host of a Control Plane container's configuration file, or nothing if there is none.
+get_config_path() {
+  local container="$1"
+  local path mounts
+  if [[ "${container}" != *'"-c'* && "${container}" != *'"--config-path'* ]]; then return 0; fi # avoids running jq
+  path=$(jq -r '.Args // [] | join("\n") | capture("(^|\n)(-c|--config-path)[=\n](?<path>[^\n]+)").path' <<<"${container}") || return
+  if [[ -z "${path}" ]]; then return 0; fi
+  mounts=$(jq -c '.Mounts // []' <<<"${container}") || return
+  map_container_paths "${mounts}" <<<"${path}"
+}
+
+# Succeeds if one of the given mount sources is the data directory, or a parent of it.
+has_mount_covering_data_dir() {
+  local sources="$1"
+  local data_dir source resolved
+  data_dir=$(realpath -m -- "${DATA_DIR}") || abort
+  while IFS= read -r source; do
+    resolved=$(realpath -m -- "${source:-/nonexistent}") || abort
+    if [[ "${data_dir}/" == "${resolved%/}/"* ]]; then return 0; fi
+  done <<<"${sources}"
+  return 1
+}
+
+# Exits with Swarm's error if a service has failed to start during a wait of `limit` seconds that has just ended. Passes
+# if a task is running, or if Docker cannot list the tasks.
+require_no_service_error() {
+  local service="$1" limit="$2"
+  local error
+  error=$(docker_once service ps --no-trunc --format '{{.CurrentState}} {{.Error}}' "${service}" 2>/dev/null \
+    | find_recent_task_error "$((limit * ${WAIT_FACTOR:-1}))") || true
+  if [[ "${error}" == Pending* ]]; then
+    # Swarm stops trying to schedule a task if its service is updated while the task's node is down.
+    die 75 "${service} does not start: ${error}" \
+      "if the Swarm node of the service is Ready in docker node ls, run on a manager: docker service update --force --detach --no-resolve-image ${service}. Otherwise, restart Docker on that node. Then run this script again"
+  elif [[ -n "${error}" ]]; then
+    die 75 "${service} does not start: ${error}" \
+      "correct the cause (docker service logs ${service} may say more), then run this script again"
+  fi
+}
+
+# Reads a service's tasks, newest first, as lines such as `Failed 3 weeks ago "ERROR"`. Prints a task that has failed in
+# the last `seconds`, or that Swarm still cannot schedule. Swarm keeps old tasks, whose errors say nothing about this
+# start. Two tasks are read, because a task that is waiting to restart does not show the previous task's error.
+find_recent_task_error() {
+  local seconds="$1"
+  awk -v limit="${seconds}" '
+    $1 == "Running" || NR > 2 { exit }
+    { age = limit + 1 } # Docker rounds the age down, so the highest possible age is taken
+    $2 == "Less" { age = 1 }
+    $2 == "About" && $4 == "minute" { age = 120 }
+    $3 ~ /^second/ { age = $2 + 1 }
+    $3 ~ /^minute/ { age = ($2 + 1) * 60 }
+    /"/ && (age <= limit || $1 == "Pending") { print; exit }'
+}
+
+# Prints the state of a returning host's API, or why its Control Plane is down: `no container` or `swarm error`. A Swarm
+# error is permanent: Docker has given up rejoining after another manager ran --force-new-cluster.
+probe_returning_service() {
+  local service_state node_state
+  service_state=$(get_service_state) || return
+  if [[ "${service_state}" == 'running' ]]; then
+    probe_api "${API_URL}" || return
+    return
+  fi
+  node_state=$(docker_once info --format '{{json .}}' | jq -r .Swarm.LocalNodeState) || return
+  if [[ "${node_state}" == 'error' ]]; then echo 'swarm error'; else echo 'no container'; fi
+}
+
+# == swarm/describe-planned-container.jq
+
+# Converts the output of "docker service inspect" to the fields that "docker inspect" would print for its container.
+# A service refers to a volume only by name, so this assumes that the volume is under /var/lib/docker/volumes.
+jq_describe_planned_container() {
+  jq '
+    .[0].Spec.TaskTemplate.ContainerSpec
+    | {
+        Args: (.Command[1:] + .Args),
+        Config: {Env: (.Env // [])},
+        Mounts: [.Mounts[]? | select(.Source) | {
+          Source: (if .Type == "volume" then "/var/lib/docker/volumes/\(.Source)/_data" else .Source end),
+          Destination: .Target
+        }]
+      }' "$@"
+}
+
+# == swarm/readdress-environment.jq
+
+# Reads a Control Plane's environment as NAME=VALUE lines. Prints the variables that need a new value when its host's IP
+# address changes from $former to $address.
+jq_readdress_environment() {
+  jq '
+    ([inputs | capture("^(?<key>PGEDGE_((PEER|CLIENT)_ADDRESSES|IPV4_ADDRESS))=(?<value>.*)") | .value /= ","]
+      | from_entries) as $old
+    | $old | map_values(map(if IN($former, $old.PGEDGE_PEER_ADDRESSES[0]) then $address else . end))
+    | .PGEDGE_PEER_ADDRESSES //= [$address]
+    | to_entries[] | select(.value != $old[.key]) | "\(.key)=\(.value | join(","))"' "$@"
+}
+
+# == swarm/settings-before-guard.jq
+
+# Prints the settings of a Swarm service that a start guard overrides, so that they can be restored later.
+# Reads "docker service inspect". The output has five fields, separated by semicolons:
+# - the original restart delay, if an earlier start guard has saved it in a label
+# - the current restart delay
+# - the etcd mode
+# - OPTION=VALUE for each setting that limits retries. A start guard lifts these limits, because Swarm must
+#   keep restarting the service until the host has been recovered
+# - the directory that an existing start guard mounts. It is empty if the service is scaled down
+jq_settings_before_guard() {
+  jq '
+    .[0].Spec | [
+      .Labels["plan.recovery.env"] // "",
+      ((.TaskTemplate.RestartPolicy.Delay // 5e9) / 1e9 | tostring),
+      ([.TaskTemplate.ContainerSpec.Env[]? | select(startswith("PGEDGE_ETCD_MODE="))] | last // ""),
+      (["restart-condition=\(.TaskTemplate.RestartPolicy.Condition | select(IN("none", "on-failure")))",
+        "restart-max-attempts=\(.TaskTemplate.RestartPolicy.MaxAttempts | select(. > 0))",
+        "update-failure-action=\(.UpdateConfig.FailureAction | select(. == "rollback"))"] | join(" ")),
+      ([select(.Mode.Replicated.Replicas == 1).TaskTemplate.ContainerSpec.Mounts[]?
+        | select(.Target == "/plan-recovery").Source] | last // "")
+    ] | join(";")' "$@"
+}
+
+# ==== 5. State ========================================================================================================
+
+# == decisions.sh
+
+# Loads the operator's decisions to replace or retire lost hosts into LOST_HOST_ACTION_OF. The argument is the value of
+# the etcd key plan-recovery/incident. A caller that cannot read the key must stop, because an empty argument would be
+# taken as "no decisions".
+load_lost_host_decisions() {
+  local record="$1"
+  local entry entries=''
+  declare -gA LOST_HOST_ACTION_OF=()
+  if is_restoring_etcd; then
+    if has_recovery_file fates; then entries=$(<"${RUN_DIR}/fates"); fi
+  elif [[ "${record}" == open* ]]; then
+    entries="${record#open}"
+  fi
+  for entry in ${entries}; do LOST_HOST_ACTION_OF["${entry%=*}"]="${entry#*=}"; done
+}
+
+# Prints HOST=replace or HOST=retire for each host that the operator has declared permanently lost, in inventory order.
+format_lost_host_decisions() {
+  local host entries=''
+  for host in "${HOSTS[@]}"; do
+    if [[ -n "${LOST_HOST_ACTION_OF["${host}"]:-}" ]]; then entries+="${entries:+ }${host}=${LOST_HOST_ACTION_OF["${host}"]}"; fi
+  done
+  echo "${entries}"
+}
+
+# Succeeds if this is the recovery host and it is still restoring etcd: phase 1 has begun, and phase 4 has not finished.
+is_restoring_etcd() {
+  [[ "${HOST}" == "${RECOVERY_HOST}" ]] && is_recovery_in_state begun restored started && ! has_finished_phase_4
+}
+
+# == incident.sh
+
+get_recovery_status_from_etcd() { etcdctl_timed get --print-value-only plan-recovery/incident; }
+
+# == progress.sh
+# Works out how far a recovery has come on this host, from its record of finished steps.
+# Two facts count even if the record lacks them: the original data has been set aside, and the start guard is open. A
+# power cut can come between a change and its line in the record, and the record may have been deleted by accident.
+
+# Prints the state of the recovery in a directory. That is its stage (see get_recovery_stage), or one of these:
+#   quorum-intact   the recovery only replaces hosts of a cluster that has kept its quorum, so nothing was restored
+#   superseded      a later recovery has begun
+#   rolling-back    a rollback has begun
+#   rolled-back     the rollback has finished
+get_recovery_state() {
+  local RUN_DIR="$1"
+  local -A RECORDED
+  load_step_record || return
+  if [[ -n "${RECORDED['quorum-intact']:-}" ]]; then
+    echo quorum-intact
+  elif [[ -n "${RECORDED[superseded]:-}" ]]; then
+    echo superseded
+  elif [[ -n "${RECORDED[undo]:-}" || "${RUN_DIR##*/}" == *.undone* ]]; then
+    echo rolled-back
+  elif [[ -e "${RUN_DIR}/undone" ]]; then
+    echo rolling-back
+  else
+    get_recovery_stage "${RUN_DIR}"
+  fi
+}
+
+# Prints the furthest stage that the recovery in a directory has reached, even if it was rolled back or superseded.
+#   on the recovery host   none, begun, restored, started (the restored cluster may have accepted writes), finished
+#   on any other host      none, begun, cleared (the host has set its old etcd data aside), rejoined
+get_recovery_stage() {
+  local RUN_DIR="$1"
+  local -A RECORDED
+  load_step_record || return
+  if [[ -n "${RECORDED[verify]:-}" ]]; then
+    echo finished
+  elif [[ -n "${RECORDED[started]:-}${RECORDED[start]:-}" ]] || has_allowed_restored_etcd_start "${RUN_DIR}"; then
+    echo started
+  elif [[ -n "${RECORDED[reattach]:-}${RECORDED[join]:-}" ]] \
+    || [[ -n "${RECORDED['client-clear']:-}${RECORDED['client-restart']:-}" ]]; then
+    echo rejoined
+  elif [[ -n "${RECORDED[cleared]:-}" ]]; then
+    echo cleared
+  elif [[ -n "${RECORDED[restore]:-}${RECORDED[rewrite]:-}" || -e "${RUN_DIR}/before/etcd" ]]; then
+    echo restored
+  elif [[ -n "${RECORDED[prepare]:-}" ]] || has_any_file "${RUN_DIR}"/{id,before}; then
+    echo begun
+  else
+    echo none
+  fi
+}
+
+# Succeeds if this is the recovery host, and phase 4 has allowed its Control Plane to start. Two things must exist:
+#   joined/RECOVERY_ID   the directory that the start guard requires. Phase 4 creates it, but so does a rejoining host
+#   source               a file that only the recovery host has
+has_allowed_restored_etcd_start() {
+  local directory="$1"
+  [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
+}
+
+# Succeeds if the recovery in RUN_DIR is in one of these states.
+is_recovery_in_state() {
+  local state
+  state=$(get_recovery_state "${RUN_DIR}") || abort
+  is_one_of "${state}" "$@"
+}
+
+# Succeeds if the recovery in RUN_DIR cannot be continued: it was rolled back or superseded, or restored nothing.
+is_recovery_abandoned() { is_recovery_in_state rolling-back rolled-back superseded quorum-intact; }
+
+# Succeeds if the furthest stage that the current recovery has reached, such as `restored`, is one of the arguments.
+has_recovery_stage() {
+  local stage
+  stage=$(get_recovery_stage "${RUN_DIR}") || abort
+  is_one_of "${stage}" "$@"
+}
+
+# == run-directory.sh
+
+# Succeeds if the named file exists in RUN_DIR. To learn how far a recovery has come, use get_recovery_state instead.
+has_recovery_file() {
+  local name="$1"
+  [[ -e "${RUN_DIR}/${name}" ]]
+}
+
+# Tells the operator that this script has nothing left to do, and exits with status 0.
+exit_already_done() {
+  if [[ -n "${PLAN_SCRATCH:-}" ]]; then exit 0; fi # the calling phase prints the message
+  if is_run_by_recover_sh; then info 'Already done'; else info "Already done. Next: ${NEXT}"; fi
+  exit 0
+}
+
+# Succeeds if this bundle may continue the recovery with the given ID. The recovery must have begun on RECOVERY_HOST,
+# with this bundle or with one that differs only in its timeouts. Such bundles have different IDs (PLAN), so they are
+# recognized by PLAN_FAMILY: a digest that ignores timeouts, and is part of every new recovery ID.
+is_recovery_of_this_bundle() {
+  local recovery_id="$1"
+  [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ ]] \
+    || [[ "${recovery_id}" =~ ^"${CLUSTER}-${RECOVERY_HOST}"-[0-9a-f]+-[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
+}
+
+# Succeeds if the recovery with the given ID was begun with another bundle, whichever its recovery host is.
+is_recovery_of_other_bundle() {
+  local recovery_id="$1"
+  [[ -n "${recovery_id}" && "${recovery_id}" != *-"${RUN_DIGEST}"-* && "${recovery_id}" != *."${PLAN_FAMILY}"* ]]
+}
+
+# Prints how the operator can recognize the bundle that began a recovery. The argument is the recovery's name or ID.
+describe_bundle_of_recovery() {
+  local without_number="${1%-*}"
+  echo "the bundle whose recover.sh contains ${without_number##*-}"
+}
+
+has_finished_phase_4() { has_recorded_step start; }
+
+# Succeeds if RUN_DIR belongs to the recovery RECOVERY_ID, and that recovery has not been abandoned.
+is_recovery_dir_current() {
+  has_recovery_file id && [[ "$(<"${RUN_DIR}/id")" == "${RECOVERY_ID}" ]] && ! is_recovery_abandoned
+}
+
+# Creates RUN_DIR for the recovery RECOVERY_ID, unless it already belongs to that recovery. Marks all earlier recoveries
+# on this host as superseded, so that they can no longer be resumed or rolled back.
+create_recovery_dir() {
+  local directory suffix
+  if is_recovery_dir_current; then return; fi
+  if has_recovery_file id; then
+    suffix=$(openssl rand -hex 4)
+    run mv -T -- "${RUN_DIR}" "${RUN_DIR}.earlier.${suffix}"
+  fi
+  for directory in plan-recovery/*-*; do # avoids snapshots/, which may be a network mount that hangs
+    if [[ "${directory}" != "${RUN_DIR}" && (-e "${directory}/id" || -d "${directory}/before") ]]; then
+      RUN_DIR="${directory}" record_step_once superseded
+    fi
+  done
+  run mkdir -p -- "${RUN_DIR}"
+  run write_file "${RUN_DIR}/id" <<<"${RECOVERY_ID}"
+}
+
+# Succeeds if the start guard lets this host's Control Plane start. The guard requires the directory joined/RECOVERY_ID,
+# which a server with old etcd data lacks. That directory is outside RUN_DIR, so that deleting RUN_DIR to free space
+# does not block the Control Plane.
+is_service_start_allowed() { [[ -d "plan-recovery/joined/${RECOVERY_ID}" ]]; }
+
+# Creates the directory that the start guard requires, so that this host's Control Plane can start.
+allow_service_start() {
+  run mkdir -p -- "plan-recovery/joined/${RECOVERY_ID}"
+  run flush_to_disk plan-recovery/joined
+}
+
+# Removes the directory that the start guard requires, so that the guard blocks this host's Control Plane again.
+block_service_start() { run rm -df -- "plan-recovery/joined/${RECOVERY_ID}"; }
+
+# Prints the ID of the recovery that restored this cluster, which is stored in the etcd key plan-recovery.
+get_recovery_id_from_etcd() { etcdctl_timed get --print-value-only plan-recovery; }
+
+# Exits with specific advice if an error from etcdctl shows a rejected password or a failed TLS handshake.
+require_no_login_or_tls_error() {
+  local error="$1"
+  if is_login_denied "${error}"; then
+    die 78 "the cluster rejects ${HOST}'s password: authentication failed" "${REJOIN_ADVICE}"
+  elif [[ "${error}" =~ tls:\ [^\"\\]* ]]; then
+    die 78 "the TLS handshake with ${RECOVERY_ETCD} failed: ${BASH_REMATCH[0]}" \
+      "correct the clock (date). If the clock is right and the certificates are damaged, ${REJOIN_ADVICE}"
+  fi
+}
+
+# == set-aside.sh
+
+is_original_etcd_moved_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
+
+# == steps.sh
+# The record of finished steps: the file `steps` in a recovery's directory. It lets an interrupted script continue.
+# Each line is `STEP TIME [RESULT]`, or `STEP forgotten` if the step has to run again. A later line replaces an earlier
+# one. A script that finishes is recorded under the name of its job, such as `restore`.
+
+# Adds a step to the record, with an optional result.
+record_step() {
+  local name="$1" result="${2:-}"
+  local now
+  now=$(date +%s)
+  run append_line "${RUN_DIR}/steps" "${name} ${now}${result:+ ${result}}"
+}
+
+# Adds a step to the record, unless it is there already.
+record_step_once() {
+  local name="$1"
+  if ! has_recorded_step "${name}"; then record_step "${name}"; fi
+}
+
+# Succeeds if the record has the given step.
+has_recorded_step() {
+  local name="$1"
+  local -A RECORDED
+  load_step_record || abort
+  [[ -n "${RECORDED["${name}"]:-}" ]]
+}
+
+# Reads the record in RUN_DIR into RECORDED, which maps each step to `TIME [RESULT]`. The caller declares that array.
+load_step_record() {
+  local name='' entry
+  RECORDED=()
+  load_steps_of_earlier_release || return
+  if [[ ! -e "${RUN_DIR}/steps" ]]; then return 0; fi
+  # bash takes a read error for the end of the file, so cat has to tell the two apart.
+  if ! read -r _ 2>/dev/null <"${RUN_DIR}/steps"; then cat -- "${RUN_DIR}/steps" >/dev/null || return; fi
+  while read -r name entry || [[ -n "${name}" ]]; do
+    case "${entry}" in
+      '') ;; # a power cut has torn this line
+      [0-9]*) RECORDED["${name}"]="${entry}" ;;
+      *) RECORDED["${name}"]='' ;;
+    esac
+  done <"${RUN_DIR}/steps"
+}
+
+# Earlier releases left one file for each step, such as 05-remove-host-2-on-host-1.sh.done. Adds those steps to RECORDED.
+load_steps_of_earlier_release() {
+  local file name
+  local -A new_name_of=([clear]='client-clear' [restart]='client-restart' ['start-clients']='clients'
+    [returned]='reattach' [closed]='verify')
+  for file in "${RUN_DIR}"/{*.sh.done,started,cleared,joining,returned,closed,superseded,quorum-intact} \
+    "${RUN_DIR}"/{new-machine,new-node,deploying,from-backup}; do
+    if [[ ! -e "${file}" ]]; then continue; fi
+    name="${file##*/}"
+    if [[ "${name}" =~ ^([0-9]+-)?(.+)-on-"${HOST:-}"\.sh\.done$ ]]; then name="${BASH_REMATCH[2]}"; fi
+    RECORDED["${new_name_of["${name}"]:-${name}}"]=$(get_modification_time "${file}") || return
+  done
+}
+
+# ==== 6. Quorum =======================================================================================================
+
+# == old-cluster.sh
+# The old cluster can run without this host: behind a network partition, or when its servers boot again. Patroni may
+# then promote a replica there, and this host's etcd data would not show that promotion.
+
+# Detects split brain, by probing the servers outside the restored cluster. The arguments are the restored cluster's
+# voting members and a connection timeout. Prints `HOST serving` for a server that has a leader, and so runs the old
+# cluster. Prints `HOST unknown` for a server that may have a leader.
+probe_old_cluster() {
+  local voters="$1" seconds="$2"
+  local host state answers found outsiders=''
+  for host in "${SERVERS[@]}"; do
+    if ! is_listed "${host}" "${voters}"; then outsiders+=" ${host}"; fi
+  done
+  answers=$(query_each_in_parallel "${outsiders}" describe_server "${seconds}" | sed '/ unreachable$/d')
+  if [[ -z "${answers}" ]]; then return 0; fi
+  found=$(jq_find_old_cluster -Rnr --arg voters "${voters}" <<<"${answers}")
+  if [[ -z "${found}" ]]; then return 0; fi
+  voters=$(list_voting_members | cut -d ' ' -f 1) # a host may have joined just now
+  while read -r host state; do
+    if ! is_listed "${host}" "${voters}"; then echo "${host} ${state}"; fi
+  done <<<"${found}"
+}
+
+# Reads the output of probe_old_cluster, and prints the servers that are in the given state, separated by spaces.
+select_servers_in_state() {
+  local state="$1"
+  sed -n "s/ ${state}\$//p" | paste -sd ' '
+}
+
+# ==== 7. Archives =====================================================================================================
+# Opens and verifies backups, which may be encrypted, compressed or on a share that hangs. A backup is used only once
+# it is known to be complete and to belong to this cluster.
+#
+# State in plan-recovery/, on disk or in etcd: snapshots
+
+# == archive.sh
+# Reading backups. An archive is a tar file that starts with manifest.json and ends with snapshot.db. A bare etcd
+# snapshot is a backup too, but contains no certificates or configuration.
+
+# Prints the archives that this host has written, newest first. The order comes from the sequence number at the end of
+# each name, because the clock may have been wrong.
+list_archives() {
+  local candidate
+  for candidate in "${DATA_DIR}/plan-recovery/snapshots/${CLUSTER}-${HOST}-"????????T??????Z-*.tar; do
+    if [[ "${candidate}" =~ Z-([1-9][0-9]*)\.tar$ ]]; then
+      printf '%s\t%s\n' "${BASH_REMATCH[1]}" "${candidate}"
+    fi
+  done | sort -rn | cut -f 2-
+}
+
+# == files.sh
+# Finds the files that the Control Plane needs outside its data directory, such as TLS certificates. They are taken from
+# this machine, or else from this host's backup archive.
+
+# Applies a jq filter to the backup's running.json, which describes the Control Plane that was running when the backup
+# was taken. Prints nothing if the backup lacks that file, as bare snapshots and archives of earlier releases do.
+get_backup_metadata() {
+  local filter="$1"
+  local record="${ARCHIVE_DIR:-${SCRATCH}/backup}/running.json"
+  if [[ -e "${record}" ]]; then jq -r "${filter} // empty" "${record}"; fi
+}
+
+# == share.sh
+# Detects a network share that hangs. Backups may be on such a share, and the outage may have taken it down too.
+
+# Fails if the file system of a path does not answer within 3 s. Check this before using a path on a share, where an
+# access could block forever. The path need not exist. The test reads the file system's statistics, because those are
+# never cached.
+is_file_system_responding() {
+  local path="$1"
+  local status=0 timed_out=124
+  with_timeout 3 stat -f -- "${path}" || status="$?"
+  ((status != timed_out))
+} >/dev/null 2>&1
+
+# ==== 8. Swarm ========================================================================================================
+
+# == force-new-cluster.sh
+
+# Prints the IP address for Docker to advertise, because Docker accepts no host name. This host's name may resolve only
+# to loopback, as on Debian. In that case, prints the local address from which this machine reaches a server.
+get_advertise_address() {
+  local address ip_addresses ip_address
+  for address in "${ADDRESS}" "${SERVER_ADDRESSES[@]}"; do
+    ip_addresses=$(get_ip_addresses "${address}")
+    for ip_address in ${ip_addresses}; do
+      if [[ "${ip_address}" == 127.* && "${ip_address}" != "${ADDRESS}" ]]; then continue; fi
+      if [[ "${address}" == "${ADDRESS}" ]]; then
+        echo "${ip_address}"
+      else
+        get_source_address "${ip_address}"
+      fi
+      return
+    done
+  done
+  die 78 "${ADDRESS} resolves to no routable address" 'correct /etc/hosts, then run this script again'
+}
+
+# Prints the local IP address that this machine uses to reach the given IP address.
+get_source_address() {
+  local ip_address="$1"
+  ip -o route get "${ip_address}" | sed -n 's/.* src \([^ ]*\).*/\1/p'
+}
+
+# == images.sh
+
+has_image() {
+  local image="$1"
+  is_successful '^1 .*(no such (image|object)|invalid reference)' retry_once docker_once image inspect "${image}"
+}
+
+# Prints the image of this host's latest Control Plane container, or nothing if there is no container. This also works
+# on a Swarm worker.
+probe_control_plane_image() {
+  local id
+  id=$(docker_once ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}") || return
+  if [[ -n "${id}" ]]; then docker_once inspect --format '{{.Config.Image}}' "${id}"; fi
+}
+
+# == membership.sh
+
+# Exits unless this machine is in the recovery host's Swarm, or has a token to join it.
+# Sets SWARM_MEMBERSHIP to member, foreign (in another Swarm, or at an outdated address) or none. If the machine has to
+# join, also reads the join token for the given role, manager or worker.
+assess_swarm_membership() {
+  local role="$1"
+  poll_until "${DEADLINE_SWARM}" "Docker to reconnect to ${RECOVERY_HOST}" 'member .*|foreign|none|locked|error' \
+    probe_swarm_membership || true
+  read -r SWARM_MEMBERSHIP SWARM_NODE <<<"${LAST_STATE}"
+  debug "Swarm membership: ${SWARM_MEMBERSHIP} ${SWARM_NODE}"
+  case "${SWARM_MEMBERSHIP}" in
+    member) ;;
+    foreign | none) require_swarm_token "${role}" ;;
+    locked) die 78 "this machine's Swarm is locked" 'docker swarm unlock, then run this script again' ;;
+    *)
+      die 75 "Docker has not reconnected to the Swarm of ${RECOVERY_HOST}: its state is ${LAST_STATE}" \
+        "systemctl restart docker, wait a minute, then run this script again. If docker node ls fails on ${RECOVERY_HOST}, first run bash recover.sh on ${RECOVERY_HOST}, to force a new Swarm cluster. If that does not help: docker swarm leave --force"
+      ;;
+  esac
+}
+
+# Prints this machine's relation to the recovery host's Swarm: `member NODE_ID`, `foreign` (in another Swarm, or at an
+# outdated address) or `none`. If the relation is unclear, prints Docker's own state.
+# The recovery host is recognized by its node ID, because Swarm and etcd may use different addresses. Its absence from
+# Docker's list of managers is not enough for `foreign`, because Docker may still be reconnecting.
+probe_swarm_membership() {
+  local fields node_state node manager known_managers
+  DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>/dev/null) || return
+  printf '%s\n' "${DOCKER_INFO}" >"${SCRATCH}/docker-info" # for join_swarm: "docker info" can take 20 s
+  fields=$(get_docker_info '.Swarm | [.LocalNodeState, .NodeID, .RemoteManagers[]?.NodeID] | join(",")') || return
+  IFS=, read -r node_state node known_managers <<<"${fields}"
+  manager=$(get_registered_swarm_node_id "${RECOVERY_HOST}") || return
+  if [[ "${node_state}" == 'inactive' ]]; then
+    echo none
+  elif has_stale_swarm_address; then
+    echo foreign
+  elif is_one_of "${node_state}" active pending && is_listed "${manager}" "${known_managers}"; then
+    echo "member ${node}"
+  elif is_only_manager || has_foreign_swarm_certificate; then
+    echo foreign
+  else
+    echo "${node_state}"
+  fi
+}
+
+# Succeeds if this machine is the only manager of its Swarm. That happens after "docker swarm init --force-new-cluster"
+# on this machine, which splits off a separate Swarm with the same certificates. Fails while the Swarm has no leader,
+# because Docker then does not report the number of managers.
+is_only_manager() {
+  is_true '.Swarm | .ControlAvailable and .Managers == 1 and [.RemoteManagers[]?.NodeID] == [.NodeID]' \
+    <<<"${DOCKER_INFO}"
+}
+
+# Succeeds if the certificates of this Swarm node and of the recovery host have different Swarm IDs.
+has_foreign_swarm_certificate() {
+  local docker_root own_id port remote_id
+  docker_root=$(get_docker_info .DockerRootDir) || abort
+  own_id=$(get_swarm_id <"${docker_root}/swarm/certificates/swarm-node.crt") || true
+  port=$(get_swarm_settings | jq '.managerPort // 2377') || abort
+  remote_id=$(with_timeout 10 openssl s_client -connect "${RECOVERY_MANAGER%:*}:${port}" </dev/null | get_swarm_id) \
+    || true
+  [[ -n "${own_id}" && -n "${remote_id}" && "${own_id}" != "${remote_id}" ]]
+} 2>/dev/null
+
+# Reads a Swarm node's certificate from standard input, and prints the ID of its Swarm.
+get_swarm_id() { call_openssl x509 -noout -subject -nameopt multiline | sed -n 's/^ *organizationName *= *//p'; }
+
+# Sets SWARM_TOKEN from --swarm-token-file, or asks for the token. A dry run never reads a pipe or a terminal.
+# If the operator pastes a whole "docker swarm join" command, also sets SWARM_MANAGER to the address in that command.
+# The Swarm may use a different network or port than the script assumes.
+require_swarm_token() {
+  local role="$1"
+  local file="${OPTIONS['--swarm-token-file']:-}" how="on ${RECOVERY_HOST}, run: docker swarm join-token ${role}"
+  SWARM_TOKEN=''
+  if is_dry_run && [[ "${file:--}" == '-' || -p "${file}" ]]; then
+    info "You will need the Swarm's join token. To get it, ${how}"
+    return
+  elif [[ "${file}" == '-' ]] || [[ -z "${file}" && -t 0 ]]; then
+    SWARM_TOKEN=$(ask_for_secret "Paste the line with the Swarm's join token (${how})" SWMTKN-)
+  elif [[ -r "${file}" ]]; then
+    SWARM_TOKEN=$(<"${file}")
+  fi
+  if [[ ! "${SWARM_TOKEN}" =~ (SWMTKN-[A-Za-z0-9-]+)(\ +([^[:space:]]+:[0-9]+))? ]]; then
+    die 64 "the Swarm's join token is required${file:+, and ${file} does not contain one}" \
+      "${how}; then add --swarm-token-file FILE here, or - to paste it"
+  fi
+  SWARM_TOKEN="${BASH_REMATCH[1]}"
+  SWARM_MANAGER="${BASH_REMATCH[3]}"
+}
+
+# If this machine will join or change its Swarm, adds that to the effects that the operator has to confirm.
+announce_swarm_membership() {
+  if [[ "${SWARM_MEMBERSHIP}" == 'foreign' ]]; then
+    announce_planned_effect "${HOST}" "changes-swarm:${RECOVERY_HOST}" "leaves its Swarm for that of ${RECOVERY_HOST}, which stops its containers"
+    add_irreversible_effect 'leaving that Swarm'
+  elif [[ "${SWARM_MEMBERSHIP}" == 'none' ]]; then
+    announce_planned_effect "${HOST}" "joins-swarm:${RECOVERY_HOST}" "joins the Swarm of ${RECOVERY_HOST}"
+  fi
+}
+
+# Prints the JSON body for the Docker API request that joins a Swarm. This machine's listen port comes from its saved
+# Swarm settings, and defaults to the manager's port.
+build_join_request() {
+  local address='' listen_address port data_path_address
+  # If `address` stays empty, Docker advertises the local address from which it reaches the manager.
+  if [[ "${SWARM_MANAGER%:*}" == "${RECOVERY_MANAGER%:*}" ]]; then address=$(get_advertise_address); fi
+  port=$(get_swarm_setting ".listenPort // ${SWARM_MANAGER##*:}")
+  listen_address=$(get_saved_address_if_local listenAddress)
+  listen_address=$(join_host_port "${listen_address:-0.0.0.0}" "${port}")
+  data_path_address=$(get_saved_address_if_local dataPathAddress)
+  jq -R --arg listen "${listen_address}" --arg own "${address}" --arg data "${data_path_address}" \
+    --arg remote "${SWARM_MANAGER}" '{ListenAddr: $listen, AdvertiseAddr: $own, DataPathAddr: $data,
+      RemoteAddrs: [$remote], JoinToken: .}' <<<"${SWARM_TOKEN}"
+}
+
+# Prints `manager` if this machine is a Swarm manager, and otherwise `other`.
+probe_manager_role() {
+  docker_once info --format '{{json .}}' | jq -ner 'if input.Swarm.ControlAvailable then "manager" else "other" end'
+} 2>/dev/null
+
+# Succeeds if the Control Plane's record of this host has an outdated Swarm node ID. Also succeeds if this machine has
+# yet to join the Swarm, because joining gives it a new ID.
+is_new_swarm_node() {
+  local recorded
+  recorded=$(get_registered_swarm_node_id "${HOST}") || abort
+  [[ "${SWARM_MEMBERSHIP}" != 'member' || "${SWARM_NODE:-${recorded}}" != "${recorded}" ]]
+}
+
+# Waits until this machine is a manager of the recovered Swarm. It never becomes one if it got a worker's token.
+wait_to_become_manager() {
+  local subject="this machine to become a manager in the Swarm of ${RECOVERY_HOST}" node
+  if poll_until "${DEADLINE_SWARM}" "${subject}" ready probe_recovery_swarm_node; then return 0; fi
+  node=$(probe_worker_node) || node=''
+  if [[ -n "${node}" ]]; then
+    die 75 'this machine has joined the Swarm as a worker, but a server has to be a manager' \
+      "on ${RECOVERY_HOST}, run: docker node promote ${node}. Then run this script again"
+  fi
+  die_suggesting_longer_wait "${DEADLINE_SWARM}" "${subject}" \
+    "restart Docker here, and check that ${RECOVERY_HOST} can reach its port 2377"
+}
+
+# Prints this machine's Swarm node ID if it is a worker, and otherwise nothing.
+probe_worker_node() {
+  docker_once info --format '{{json .}}' \
+    | jq -r '.Swarm | select(.LocalNodeState == "active" and (.ControlAvailable | not)).NodeID'
+} 2>/dev/null
+
+# Prints the recovery host's node state, as this machine's Swarm sees it. `ready` means that this machine is in the
+# recovered Swarm. A leader alone would not prove that, because the old managers may have elected their own. In their
+# Swarm, the recovery host is down.
+probe_recovery_swarm_node() {
+  local node
+  node=$(get_registered_swarm_node_id "${RECOVERY_HOST}") || return
+  probe_swarm_node_state "${node}"
+}
+
+# == settings.sh
+# Carries a Swarm's ports, address pool and other settings over to a new Swarm. Firewalls and routes depend on them.
+
+# Prints the Swarm's current settings, such as its ports and address pool, as JSON.
+get_swarm_settings() {
+  local docker_root state=''
+  docker_root=$(get_docker_info .DockerRootDir) || return
+  if [[ -r "${docker_root}/swarm/docker-state.json" ]]; then
+    state=$(jq -Rsc 'fromjson? | objects' "${docker_root}/swarm/docker-state.json") || return
+  fi
+  jq_swarm_settings -nc <<<"${DOCKER_INFO} ${state}"
+}
+
+# Sets SWARM_SETTINGS to the Swarm's ports, address pool and other settings. They are merged from four sources, and
+# later sources take precedence:
+#   1. this host's newest backup
+#   2. the backup that is being restored
+#   3. the settings that this recovery saved before leaving the old Swarm
+#   4. the running Docker
+load_swarm_settings() {
+  SWARM_SETTINGS=$(
+    {
+      get_archived_swarm_settings
+      get_backup_metadata .swarm
+      if [[ -e "${RUN_DIR:-${SCRATCH}}/swarm-settings" ]]; then cat -- "${RUN_DIR:-${SCRATCH}}/swarm-settings"; fi
+      get_swarm_settings
+    } | jq -sc add
+  )
+}
+
+# Prints the Swarm settings that are recorded in this host's newest backup archive, if there is one.
+get_archived_swarm_settings() {
+  local archive
+  is_file_system_responding "${DATA_DIR}/plan-recovery/snapshots" || return 0
+  archive=$(list_archives | sed -n 1p)
+  if [[ -z "${archive}" ]]; then return 0; fi
+  # A failure must not stop a recovery, which may need no backup at all.
+  with_timeout 5 tar -xOf "${archive}" --occurrence running.json | jq -c '.swarm | objects' \
+    || warn "could not read the Swarm's settings from ${archive}; continuing without them"
+}
+
+# Prints one value from SWARM_SETTINGS, selected by a jq filter.
+get_swarm_setting() {
+  local filter="$1"
+  jq -r "${filter} // empty" <<<"${SWARM_SETTINGS}"
+}
+
+# Prints an address from the saved Swarm settings, such as listenAddress. Prints nothing if this machine does not have
+# that address, because the settings may come from a lost machine or a former network.
+get_saved_address_if_local() {
+  local name="$1"
+  local address
+  address=$(get_swarm_setting ".${name}")
+  if is_ip_address "${address}" && [[ ! "${address}" =~ ^(0\.0\.0\.0|::)$ ]] && is_own_address "${address}"; then
+    echo "${address}"
+  fi
+}
+
+join_host_port() {
+  local address="$1" port="$2"
+  if [[ "${address}" == *:* ]]; then echo "[${address}]:${port}"; else echo "${address}:${port}"; fi
+}
+
+# == swarm-settings.jq
+
+# Prints the settings of the Swarm, such as its ports and address pool. The inputs are "docker info" and the
+# local docker-state.json, because each can be incomplete. "docker info" has the cluster-wide settings only on
+# a manager with a leader. docker-state.json has some of them only on the node that created the Swarm.
+jq_swarm_settings() {
+  jq '
+    # Splits ADDRESS:PORT into an object.
+    def endpoint: strings | capture("^\\[?(?<address>.*?)\\]?:(?<port>[0-9]+)$") | .port |= tonumber;
+
+    input.Swarm as $swarm | (first(inputs) // {}) as $node | $swarm.Cluster as $cluster
+    | ([$swarm.RemoteManagers[]?] | sort_by(.NodeID != $swarm.NodeID)[0].Addr | endpoint // {}) as $manager
+    | ($node.ListenAddr | endpoint // {}) as $listen
+    | {
+      managerPort: $manager.port,
+      listenAddress: $listen.address,
+      listenPort: $listen.port,
+      advertiseAddress: $swarm.NodeAddr,
+      dataPathAddress: $node.DataPathAddr,
+      dataPathPort: ($cluster.DataPathPort // $node.DataPathPort),
+      addressPools: ($cluster.DefaultAddrPool // $node.DefaultAddressPool),
+      subnetSize: ($cluster.SubnetSize // $node.SubnetSize),
+      taskHistoryLimit: $cluster.Spec.Orchestration.TaskHistoryRetentionLimit,
+      heartbeat: $cluster.Spec.Dispatcher.HeartbeatPeriod,
+      certificateExpiry: $cluster.Spec.CAConfig.NodeCertExpiry,
+      snapshotInterval: $cluster.Spec.Raft.SnapshotInterval,
+      maxSnapshots: $cluster.Spec.Raft.KeepOldSnapshots,
+      notKept: (($cluster.Spec | values | [(select(.EncryptionConfig.AutoLockManagers) | "autolock"),
+        (.CAConfig.ExternalCAs[0] | values | "external CA"), (.TaskDefaults.LogDriver | values | "default log driver")]) // null)
+    }
+    | del(.dataPathPort, .subnetSize | select(. == 0)) | del(.[] | select(. == null or . == ""))' "$@"
+}
+
+# ==== 10. Databases ===================================================================================================
+
+# == api.sh
+# Reads and updates databases through the Control Plane's API and the records it keeps in etcd.
+
+# Prints the databases as a JSON array, or fails. Control Plane 0.6 responds with {} if there are none.
+get_databases() { api_query /v1/databases -c 'objects | select(has("databases") or . == {}) | .databases // []'; }
+
+list_databases() { get_databases | jq -r '.[].id'; }
+
+# Prints the resources that the Control Plane created for a database, as {TYPE: {ID: ATTRIBUTES}}.
+# They include private keys.
+get_database_resources() {
+  local database="$1"
+  get_control_plane_etcd_value "/resource_state/${database}" \
+    | jq -sc '.[0].state.resources // {} | map_values(map_values(.attributes))'
+}
+
+# Prints the database's instances that belong on this host but have no data directory here.
+list_instances_without_data() {
+  local database="$1"
+  local instance directory
+  get_database_resources "${database}" \
+    | jq -r --arg host "${HOST}" '.["filesystem.dir"] as $directories | .["database.instance"] // {} | keys[]
+      | . as $id | $directories["\($id)-data"] | select(.host_id == $host) | "\($id) \(.full_path)"' \
+    | while read -r instance directory; do
+      if [[ ! -d "${directory}" ]]; then echo "${instance}"; fi
+    done
+}
+
+# Prints a database's tasks as a JSON array, oldest first, or fails.
+get_database_tasks() {
+  local database="$1"
+  api_query "/v1/databases/${database}/tasks" -c '.tasks // [] | sort_by(.task_id)'
+}
+
+# Prints the instances that an operator has stopped through the API, and not started again. The optional second
+# argument is a task ID, or its beginning. That task and all later ones are then ignored.
+list_stopped_instances() {
+  local database="$1" until="${2:-}"
+  get_database_tasks "${database}" | jq_list_stopped_instances -nr --arg until "${until}"
+}
+
+die_database_unreadable() {
+  local database="$1"
+  die 75 "could not read what etcd stores about database ${database}" 'run this script again'
+}
+
+# == drift.sh
+
+# Prints a phrase for warnings, such as "after the backup": the period whose changes the restored etcd data lacks.
+describe_time_of_missed_changes() {
+  if has_recorded_step from-backup; then echo 'after the backup'; else echo "while ${RECOVERY_HOST} was cut off"; fi
+}
+
+# Prints the databases that are deployed but unknown to the Control Plane.
+list_unknown_databases() {
+  local known deployed
+  known=$(list_databases) || return
+  deployed=$(list_deployed_databases) || return
+  jq -Rsr --rawfile known /dev/fd/4 '. / "\n" - $known / "\n" - [""] | unique[]' 4<<<"${known}" <<<"${deployed}"
+}
+
+# Prints the database of each instance on this host. A Patroni scope (cluster name) has the form DATABASE:NODE.
+list_patroni_databases() { list_local_instances | sed 's/:.*//'; }
+
+# Prints SCOPE NAME PORT for each instance that has a patroni.yaml on this host. PORT is that of Patroni's API.
+list_local_instances() {
+  local file
+  list_patroni_configs | while IFS= read -r file; do
+    if [[ -f "${file}" ]]; then
+      awk '{ gsub(/"/, "") } /^[a-z]/ { section = $1; value[$1] = $2 }
+        section == "restapi:" && $1 == "listen:" { port = $2; gsub(/^.*:|[^0-9]/, "", port) }
+        END { print value["scope:"], value["name:"], port }' "${file}" || return
+    fi
+  done
+}
+
+# Prints the text that follows "database NAME was" in a warning about a deployed database that the restored etcd data
+# lacks. The text gives the cause, and says how to make the Control Plane adopt the database.
+describe_unknown_database() {
+  local database="$1"
+  local when stop_advice
+  when=$(describe_time_of_missed_changes) || return
+  stop_advice=$(describe_how_to_stop_instances "${database}")
+  echo "created ${when}, so Patroni cannot log in to etcd. To adopt its data, ${stop_advice}, then POST \
+its original id and spec to ${RECOVERY_API}/v1/databases"
+}
+
+# == records.sh
+
+# Prints the output of an etcdctl query, or exits.
+read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
+
+die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD:-}}" 'run this script again in a minute'; }
+
+# Prints the databases' state in etcd as one JSON object (see jq_decode_records), or exits. It has the recovery's keys,
+# Patroni's keys and the Control Plane's instances, all at one revision. Arguments are further key prefixes to read.
+# The first attempt assumes that the Control Plane's keys begin with KEY_ROOT, which is usually empty. Their real prefix
+# is looked up only if that attempt fails, because the lookup costs another etcd login.
+# shellcheck disable=SC2120  # most callers need no further prefix
+read_etcd_database_state() {
+  local records root
+  if ! records=$(read_etcd_state_under_key_root "${KEY_ROOT:-}" "$@" 2>/dev/null); then
+    root=$(retry_once get_etcd_key_prefix) || die_etcd_unreadable
+    records=$(read_etcd_state_under_key_root "${root}" "$@") || die_etcd_unreadable
+  fi
+  printf '%s\n' "${records}"
+}
+
+# Prints the etcd keys below a prefix as {KEY: VALUE}. Values that are JSON are parsed.
+get_keys_below() {
+  local prefix="$1"
+  read_etcd get -w json --prefix "${prefix}" | jq -c --arg prefix "${prefix}" '.kvs // []
+    | map({key: (.key | @base64d | ltrimstr($prefix)), value: (.value // "" | @base64d | (fromjson? // .))})
+    | from_entries'
+}
+
+# == relocation.sh
+
+# Succeeds if the instances on this host need new addresses. If the recovery host has moved, Patroni cannot reach etcd.
+# If this host has moved, Patroni advertises an address at which its instance cannot be reached.
+must_update_patroni_addresses() { has_moved "${RECOVERY_HOST}" || has_moved "${HOST}"; }
+
+# == swarm/database-instances.sh
+# Finds and queries the Postgres instances of a Swarm cluster.
+
+# Prints the services of all databases as a JSON array, or nothing if there are none.
+get_database_services() {
+  local service_ids
+  local -a services
+  service_ids=$(docker_retry service ls --quiet --filter label=pgedge.database.id) || return
+  if [[ -z "${service_ids}" ]]; then return 0; fi
+  mapfile -t services <<<"${service_ids}"
+  docker_retry service inspect "${services[@]}" | jq -c 'map(select(.Spec.Labels["pgedge.host.id"]))'
+}
+
+list_patroni_configs() { printf '%s\n' instances/*/configs/patroni.yaml; }
+
+# Prints the databases that have a service in the Swarm or an instance on this host's disk.
+list_deployed_databases() {
+  list_patroni_databases || return
+  get_database_services | jq -r '.[].Spec.Labels["pgedge.database.id"]'
+}
+
+describe_how_to_stop_instances() {
+  local database="$1"
+  echo "run \"docker service ls -qf label=pgedge.database.id=${database} | xargs -r docker service rm\""
+}
+
+# == decode-records.jq
+
+# Turns the raw etcd keys that read_etcd_database_state has fetched into one JSON object. The object has Patroni's keys,
+# the instances, and a field for each folder of keys below plan-recovery/.
+# The first input is etcd's response. Each further input maps a gzipped value in that response to its contents.
+# Prints nothing if $root is not the Control Plane's key prefix.
+jq_decode_records() {
+  jq '
+    [input.responses[].Response[].kvs[]?] as $entries | ([inputs] | add) as $contents
+    | $entries | map({key: (.key | @base64d), value: (.value // "" | $contents[.] // (@base64d | (fromjson? // .)))})
+    | def below($prefix): map(select(.key | startswith($prefix)) | .key |= ltrimstr($prefix)) | from_entries;
+      select(below("\($root)/hosts/") != {})
+    | {recovery: (from_entries["plan-recovery"] // ""), incident: (from_entries["plan-recovery/incident"] // ""),
+      patroni: below("/patroni/"), resources: below("\($root)/resource_state/"),
+      instances: [below("\($root)/instances/")[] | {id: .instance_id, host: .host_id, database: .database_id,
+        scope: "\(.database_id):\(.node_name)", created_at}]}
+      + ([("accepted baselines cleared holds losses promotions quarantine removed repairs restore retired schemas",
+          "set-up timelines verdicts warnings" | . / " ")[]
+        as $folder | {($folder): below("plan-recovery/\($folder)/")}] | add)
+    # Keep a quarantine only if the `created_at` saved with it matches the instance'\''s. An instance that was
+    # removed and added again has the same id, but must not inherit the old quarantine.
+    | .quarantine as $records | .quarantine = [.instances[] | ($records[.id] | values) as $record
+      | select($record.created_at == .created_at) | . + $record]' "$@"
+}
+
+# == list-stopped-instances.jq
+
+# Reads a database's tasks, oldest first, and prints the instances that an operator has stopped and not started again.
+# The API also reports a crashed instance as stopped, so only the task history tells the two apart. An update or an
+# upgrade starts every instance. If $until is not empty, only the tasks with a lower ID count.
+jq_list_stopped_instances() {
+  jq '
+    reduce (input[] | select(.status == "completed" and ($until == "" or .task_id < $until))) as $task ([];
+      if $task.type == "stop_instance" then . + [$task.instance_id]
+      elif $task.type == "start_instance" then . - [$task.instance_id]
+      elif $task.type | IN("create", "update", "upgrade") then []
+      else . end)
+    | unique[]' "$@"
+}
+
+# == swarm/build-swarm-requests.jq
+
+# Builds the Docker API requests that recreate a database's missing networks and services, as lines of KIND NAME BODY.
+# Reads the database's resources. $networks and $services list the existing names, one per line.
+# A network keeps its old subnet, because pg_hba.conf depends on it. A service is pinned to its host's new Swarm node id
+# from $nodes. It refers to networks by name, because their ids change. An instance in $stopped is scaled to 0.
+jq_build_swarm_requests() {
+  jq '
+    def listed($lines): IN($lines / "\n" | .[]);
+
+    [.["swarm.network"][]? | select(.network_id != "")] as $stored
+    | ($stored | map({key: .network_id, value: .name}) | from_entries) as $network_names
+    | ($stored[] | select(.name | listed($networks) | not)
+        | {Name: .name, Driver: .driver, Scope: .scope, CheckDuplicate: true,
+          IPAM: {Config: [{Subnet: .subnet, Gateway: .gateway}]}}
+        | "network \(.Name) \(tojson)"),
+      (.["swarm.postgres_service_spec", "swarm.service_instance_spec"][]?.spec
+        | select(.Name and (.Name | listed($services) | not))
+        | ($nodes[.Labels["pgedge.host.id"]] // empty) as $node
+        | .TaskTemplate.Placement.Constraints |= map(sub("^node.id==.*"; "node.id==\($node)"))
+        | .TaskTemplate.Networks[].Target |= ($network_names[.] // .)
+        | .Mode = {Replicated: {Replicas: (if .Labels["pgedge.instance.id"] | listed($stopped) then 0 else 1 end)}}
+        | "service \(.Name) \(tojson)")' "$@"
+}
+
+# ==== 11. Rows ========================================================================================================
+
+# == warnings.sh
+
+# Prints the warnings about a database that this host has saved, one per line.
+get_local_warnings() {
+  local database="$1"
+  local file="plan-recovery/repairs/${database}"
+  if [[ -e "${file}" ]]; then grep . -- "${file}" || has_exit_status 1; fi
+}
+
+# Prints the warnings about a database that this host has saved, and that etcd lacks.
+list_unpublished_warnings() {
+  local database="$1"
+  local own
+  own=$(get_local_warnings "${database}") || return
+  get_keys_below "plan-recovery/warnings/${database}/" | jq -r --arg own "${own}" '$own / "\n" - [.[].text] | unique[]'
+}
+
+# Succeeds if this host has saved a warning about any database that etcd lacks.
+has_unpublished_warnings() {
+  local file unpublished
+  for file in plan-recovery/repairs/*; do
+    if [[ ! -f "${file}" ]]; then continue; fi
+    unpublished=$(list_unpublished_warnings "${file##*/}") || abort
+    if [[ -n "${unpublished}" ]]; then return 0; fi
+  done
+  return 1
+}
+
+# ==== 12. Promotion ===================================================================================================
+
+# == effects.sh
+# Describes the possible effects of the promote script. The operator sees them in its confirmation prompt, and in the
+# prompt of every script that calls it.
+
+announce_held_node() {
+  local scope="$1"
+  announce_planned_effect "${scope}" promotes-most-advanced 'has no primary. Its most advanced instance is promoted, unless an absent instance may have newer commits'
+}
+
+# Tells the operator, for the confirmation prompt, which promoted nodes still have to resume replication.
+announce_unfinished_promotions() {
+  local keys key scope
+  keys=$(read_etcd get --prefix --keys-only plan-recovery/promotions/)
+  for key in ${keys}; do
+    scope="${key##*/}"
+    announce_planned_effect "${scope}" resumes-replication 'resumes replication with any other node that is back'
+  done
+  if [[ -n "${keys}" ]]; then add_irreversible_effect 'repositioning the Spock subscriptions. Commits of the old primary may then be missing on some nodes, which verification reports'; fi
+}
+
+# Tells the operator, for the confirmation prompt, everything that the promote script may do when it runs on this host.
+announce_pending_promotions() {
+  local records="$1"
+  local holds chosen scope rejoining
+  holds=$(list_active_promotion_holds "${records}")
+  for scope in ${holds}; do
+    chosen=$(jq -r --arg scope "${scope}" --arg named "${OPTIONS[--promote]:-}" \
+      'first(.instances[] | select(.scope == $scope and IN(.id; $named / "," | .[])).id)' <<<"${records}")
+    if [[ -n "${chosen}" ]]; then
+      announce_planned_effect "${scope}" "promotes:${chosen}" "has no primary. ${chosen} is promoted, as --promote asks"
+    else
+      announce_held_node "${scope}"
+    fi
+  done
+  if [[ -n "${holds}" ]]; then add_irreversible_effect 'promoting a replica'; fi
+  announce_unfinished_promotions
+  rejoining=$(jq -r --arg host "${HOST}" '.quarantine[] | select(.host == $host) | .scope
+    | "\(.) replica-rejoins:\($host) gets its replica on \($host) back. If it has commits that the primary lacks, its data is set aside"' <<<"${records}")
+  announce_planned_effects "${rejoining}"
+}
+
+# == promote-script.sh
+
+# Prints the etcd keys of all holds, quarantines and unfinished promotions.
+list_promotion_keys() {
+  read_etcd get --prefix --keys-only plan-recovery/ | sed -nE '/^plan-recovery\/(holds|quarantine|promotions)\//p'
+}
+
+# == promotion-hold.sh
+# Blocks promotions that would be based on stale etcd data.
+#
+# Problem: the restored etcd may predate a failover. Patroni would then promote the old primary and rewind the newer
+# one, which discards commits.
+# Rule: a node with replicas is "held" unless its restored leader key is known to be right. A hold sets Patroni's leader
+# key to a member that does not exist.
+# Reason: while another member seems to be the leader, every instance runs as a replica and serves reads, and none is
+# promoted or rewound. The key has no lease, so a hold outlasts reboots.
+
+# Prints each node, as DATABASE:NODE, that is recorded as held either in etcd or in this host's files.
+list_recorded_promotion_holds() {
+  local records="$1"
+  { list_promotion_hold_files && jq -r '.holds | keys[]' <<<"${records}"; } | sort -u | sort -V
+}
+
+# Prints the nodes that are still held. Normally only etcd counts, because this host's files in plan-recovery/holds/ are
+# outdated once another host ends a hold. But if a rollback has stopped instances, the nodes in those files are printed
+# too. They must be held again when the instances start.
+list_active_promotion_holds() {
+  local records="$1"
+  if has_any_file plan-recovery/stopped/*; then
+    list_recorded_promotion_holds "${records}"
+  else
+    jq -r '.holds | keys[]' <<<"${records}"
+  fi
+}
+
+list_promotion_hold_files() {
+  local file
+  for file in plan-recovery/holds/*:*; do
+    if [[ -e "${file}" ]]; then echo "${file##*/}"; fi
+  done
+}
+
+# ==== 13. Hosts =======================================================================================================
+
+# == cleared-hosts.sh
+
+# Prints what is left to do about the data of this host's dropped instances, or nothing once that data is set aside:
+#   - on the recovery host, the directories that still have to be set aside
+#   - on any other host, the databases that are waiting for this host's confirmation in etcd
+# The recovery host needs no confirmation, because the script that re-adds instances runs there and sees the disk.
+list_pending_instance_cleanup() {
+  local records="$1"
+  if [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then
+    list_dropped_instance_directories "${records}"
+  else
+    jq_list_waiting_databases -r --arg host "${HOST}" <<<"${records}"
+  fi
+}
+
+# Prints the directories of this host's dropped instances. An instance counts as dropped only if it is gone from its
+# database's spec. etcd's list of removed hosts is not enough, because it is written before the removal, which may fail.
+list_dropped_instance_directories() {
+  local records="$1"
+  local databases database directories spec
+  databases=$(jq_list_waiting_databases -r --arg host "${HOST}" <<<"${records}") || return
+  for database in ${databases}; do
+    directories=$(list_instance_directories)
+    spec=$(get_control_plane_etcd_value "/database_specs/${database}") || die_database_unreadable "${database}"
+    jq_list_dropped_directories -r --arg host "${HOST}" --arg id "${database}" --arg directories "${directories}" \
+      <<<"${spec:-null}" || return
+  done
+}
+
+# Tells the operator, for the confirmation prompt, that this host's dropped instances will be set aside.
+announce_dropped_instances() {
+  local records="$1"
+  local work directories
+  work=$(list_pending_instance_cleanup "${records}")
+  if [[ -z "${work}" ]]; then return 0; fi
+  directories=$(list_dropped_instance_directories "${records}")
+  announce_instances_set_aside "${directories}"
+  announce_planned_effect "${HOST}" ready-for-copies 'is marked as ready to get its dropped instances back. A later step copies them from other nodes'
+}
+
+# Sets PENDING_INSTANCE_CLEANUP. It is not empty if this host still has to move the data of its dropped instances aside,
+# or to confirm in etcd that it has done so.
+check_pending_instance_cleanup() {
+  local records
+  records=$(read_etcd_database_state)
+  PENDING_INSTANCE_CLEANUP=$(list_pending_instance_cleanup "${records}")
+}
+
+# == credentials.sh
+
+# Tells the operator to run sync on a client host once it has joined. The script that adds a client host runs on the
+# recovery host, and so cannot flush the client's disk. A server's join script runs locally and flushes the disk itself.
+advise_flushing_credentials() {
+  if is_one_of "${HOST}" "${SERVERS[@]}"; then return 0; fi
+  warn "chattr +S does not work in ${DATA_DIR}. As soon as ${HOST} has joined, run sync here, or a power cut may empty its credentials"
+}
+
+# Flushes the credentials to disk, because not every file system supports the synchronous-write attribute.
+flush_credentials() { run flush_to_disk generated.config.json certificates/* certificates .; }
+
+# == join.sh
+
+# Succeeds if the restored cluster lists a host as healthy, and that host serves the API.
+has_joined() {
+  local host="$1" api_url="$2"
+  local api_state
+  [[ $'\n'"${HOST_STATES}" == *$'\n'"${host} healthy "* ]] || return
+  api_state=$(probe_api "${api_url}") || abort
+  [[ "${api_state}" == 'serving' ]]
+}
+
+# Waits until this server is a voting member and healthy, and reports how many failures the cluster can now tolerate.
+verify_rejoined_server() {
+  local count
+  flush_credentials
+  wait_for "${DEADLINE_JOIN}" "${HOST} to become a voting member" \
+    "check the log of ${SERVICE}, and that every server can reach ${PEER_URL}" voter probe_etcd_member_role "${HOST}"
+  wait_for_healthy_hosts "${HOST}"
+  count=$(get_voters | wc -l)
+  report_fault_tolerance "${count}"
+}
+
+report_split_brain() {
+  local host="$1"
+  record_event split-brain hosts="${host}"
+  warn "split brain: ${host} is serving the old cluster. Finish bash recover.sh there, or power it off now"
+  report_data_loss 'Data loss' "whatever the old cluster accepted on ${host}. Those changes remain in the etcd/ directory that is set aside there"
+}
+
+# == old-instances.sh
+
+# Exits if any of the given instance directories is a mount point, which cannot be renamed.
+exit_if_any_is_mount_point() {
+  local status="$1" directories="$2"
+  local directory
+  while IFS= read -r directory; do
+    if [[ -n "${directory}" ]] && is_mount_point "${directory}"; then
+      die "${status}" "${directory} contains a dropped database instance, and is a mount point" \
+        'unmount it and remove the empty directory, then run this script again'
+    fi
+  done <<<"${directories}"
+}
+
+# Tells the operator, for the confirmation prompt, that the data of these dropped instances will be set aside.
+announce_instances_set_aside() {
+  local directories="$1"
+  local directory
+  while IFS= read -r directory && [[ -n "${directory}" ]]; do
+    announce_planned_effect "${directory##*/}" set-aside 'has been dropped. Its data here is set aside, not deleted'
+  done <<<"${directories}"
+}
+
+# == returning-instances.sh
+
+# Tells the operator, for the confirmation prompt, what happens to the instances of a returning host.
+announce_returning_instances() {
+  local records effects
+  records=$(read_etcd_database_state)
+  effects=$(jq -r --arg host "${HOST}" \
+    '.instances[] | select(.host == $host).scope | "\(.) keeps-instance:\($host) keeps its instance on \($host)"' <<<"${records}")
+  announce_planned_effects "${effects}"
+  announce_restart_for_new_addresses
+  announce_dropped_instances "${records}"
+  announce_pending_promotions "${records}"
+}
+
+announce_restart_for_new_addresses() {
+  if must_update_patroni_addresses; then announce_planned_effect "${HOST}" restarts-instances 'restarts its database instances with the new addresses'; fi
+}
+
+# == swarm/old-instances.sh
+
+list_instance_directories() {
+  local directory
+  for directory in "${DATA_DIR_OF["${HOST}"]}"/instances/*; do
+    if [[ -d "${directory}" ]]; then echo "${directory}"; fi
+  done
+}
+
+# Waits for the container of a dropped instance to stop, or exits. When this host was removed, the Control Plane deleted
+# all Swarm services that it knew for this host's instances. So a container that keeps running belongs to a service that
+# the Control Plane does not know. The operator must remove that service.
+ensure_old_instance_stopped() {
+  local instance="$1"
+  if ! poll_until "${DEADLINE_STOP}" "instance ${instance} to stop" stopped probe_instance_container "${instance}"; then
+    die_timed_out "instance ${instance} is ${LAST_STATE} here, although it has been dropped" \
+      "save its data if you need it. On a manager: docker service ls -qf label=pgedge.instance.id=${instance} | xargs -r docker service rm; then run this script again"
+  fi
+}
+
+probe_instance_container() {
+  local instance="$1"
+  local containers
+  containers=$(docker_once ps --quiet --filter "label=pgedge.instance.id=${instance}") || return
+  if [[ -n "${containers}" ]]; then echo running; else echo stopped; fi
+}
+
+# Nothing to do on Swarm: once its service is deleted, nothing on the host would start an instance again.
+remove_old_instance_unit() { :; }
+
+# == list-dropped-directories.jq
+
+# Prints each directory in $directories that belongs to a dropped instance of database $id. Reads the database's
+# stored spec. An instance is dropped if the spec no longer places its node on $host. Each directory is named
+# DATABASE-NODE-HASH.
+jq_list_dropped_directories() {
+  jq '
+    [.nodes[]? | select(IN(.host_ids[]; $host)).name] as $kept
+    | $directories / "\n" | .[]
+    | select(capture("/(?<database>[^/]+)-(?<node>n[0-9]+)-[^-/]+$")
+      | .database == $id and (IN(.node; $kept[]) | not))' "$@"
+}
+
+# == list-waiting-databases.jq
+
+# Prints each database that has dropped an instance on $host. Prints nothing once $host has recorded in etcd
+# that the old data of those instances is set aside. Reads the output of read_etcd_database_state.
+jq_list_waiting_databases() {
+  jq '
+    select(.cleared[$host] == null and .removed != {})
+    | (.removed | map_values(.hosts[$host])) + (.restore | map_values(.request.spec))
+    | to_entries[] | select(.value | IN(.nodes[]?.host_ids[]; $host) and (.is_rebuilt | not)).key' "$@"
+}
+
 # ---- runtime: the same in every script that can make a change
 
 main() {
@@ -5046,10 +5050,9 @@ main() {
 # Prints a step's title and calls the step's function. A dry run does not call the function, but lists the changes that
 # it may make. If the title has further lines with details, a dry run prints those lines instead of the changes.
 step() {
-  local title line
+  local title line action=("${@:2}")
   local -a plan
   { IFS= read -r title && mapfile -t plan; } <<<"$1"
-  shift
   print_review_section_title # the previous step may have run a script that printed another title
   record_event step title="${title}"
   # Hide a leading step number such as 2.3, because the operator could mistake it for the number in a script's name. The
@@ -5058,12 +5061,12 @@ step() {
   if is_dry_run; then
     print_dry_run_detail "  ${title}"
     for line in "${plan[@]}"; do print_dry_run_detail "    ${line}"; done
-    if ((${#plan[@]} == 0)); then show_planned_changes "$*"; fi
+    if ((${#plan[@]} == 0)); then show_planned_changes "${action[*]}"; fi
   else
     if is_screen_quiet; then notify_heartbeat "step ${title}"; else print_line "${title}"; fi
     for line in "${plan[@]}"; do narrate "  ${line}"; done
     CURRENT_STEP="${title}"
-    "$@"
+    "${action[@]}"
   fi
 }
 
@@ -5114,12 +5117,16 @@ list_effects_to_confirm() {
   fi
 }
 
+# Creates the data directory of a new machine.
+# Trusted: the directory is empty.
+create_data_dir() { mkdir -p -- "${DATA_DIR}"; }
+
 # Moves the log from memory to the data directory. Nothing is written to disk until the preflight checks have passed.
 move_log_to_disk() {
   local given_options="$1"
   local queue="${EVENT_QUEUE}" login=''
   if [[ ! -d "${DATA_DIR}" ]]; then
-    mkdir -p -- "${DATA_DIR}"
+    create_data_dir
     lock_and_enter_data_dir
   fi
   mkdir -p -- plan-recovery
@@ -5207,6 +5214,7 @@ report_interrupt() {
 }
 
 # Runs on every exit. Stops this script's background jobs, and deletes its temporary files, which may contain secrets.
+# Trusted: the hooks that it runs by name are functions of this script, and are checked like all others.
 clean_up() {
   local status="$1"
   local hook

@@ -3,6 +3,7 @@
 # Runs another recovery script under this script's lock, and returns its exit status. The child runs in the background,
 # because bash delays signal handlers during a foreground command. The argument `name` is used for the child's PID file,
 # so that parallel children do not share a file.
+# Changes for its caller: starts the given script.
 run_child_script() {
   local name="$1" script="$2" arguments=("${@:3}")
   local pid_file="${SHARED_SCRATCH}/child-script.${name}" status=0
@@ -19,6 +20,7 @@ run_child_script() {
 is_complete_script() { [[ -f "$1" ]] && has_match -xF 'main "$@"' -- "$1"; }
 
 # Runs another script of this bundle, and exits if it fails. Passes on common options such as --verbose.
+# Changes for its caller: starts the given script.
 run_bundle_script() {
   local name="${1##*/}" script="${SELF%/*/*}/$1" arguments=("${@:2}")
   local given status=0
@@ -33,15 +35,18 @@ run_bundle_script() {
 
 # Runs check.sh, or a script in rare/, from one of phases 1 to 4. The child shares the phase's temporary directory, so a
 # backup is extracted only once, and the operator enters the backup key only once.
+# Changes for its caller: starts the given script.
 run_script_for_phase() { PLAN_SCRATCH="${SCRATCH}" run_bundle_script "$@"; }
 
 # Runs one step of a script in rare/, the folder for steps that most recoveries skip. A dry run only lists the step.
+# Changes for its caller: runs the given step.
 run_rare_step() {
   local name="$1" step="$2"
   run_script_for_phase "rare/${name}.sh" --host "${HOST}" --step "${step}" ${OPTIONS[--apply]:+--apply} </dev/null >&3
 }
 
 # Stops the child scripts and waits for them, so that no child makes a change after this script has exited.
+# Trusted: it signals only processes that this script has started.
 stop_child_scripts() {
   local pid_file pid
   for pid_file in "${SCRATCH}"/child-script.*; do

@@ -67,6 +67,7 @@ require_free_space() {
 }
 
 # Writes standard input to a file, which appears complete or not at all, even across a power cut.
+# Changes for its caller: writes the given file.
 write_file() {
   local path="$1"
   cat >"${path}.new"
@@ -76,6 +77,7 @@ write_file() {
 }
 
 # Atomically replaces a file with standard input. Keeps its owner and mode, and saves the old contents as PATH.old.
+# Changes for its caller: rewrites the given file.
 rewrite_file() {
   local path="$1"
   cat >"${SCRATCH}/rewritten"

@@ -6,6 +6,7 @@
 # - subject: what is affected (a host, a database or DATABASE:NODE)
 # - effect: KIND or KIND:VALUE:VALUE. Include every value from the description: only subject and effect are compared
 # - description: the text that the operator sees
+# Decides: whether the operator has confirmed an effect.
 announce_planned_effect() {
   local subject="$1" effect="$2" description="$3"
   if is_dry_run; then

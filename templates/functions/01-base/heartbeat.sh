@@ -16,6 +16,7 @@ start_heartbeat() {
 }
 
 # Kills the process that prints "Still working", and waits for it to exit.
+# Trusted: it signals only processes that this script has started.
 stop_heartbeat() {
   if [[ -z "${HEARTBEAT_PID:-}" ]]; then return 0; fi
   kill -KILL "${HEARTBEAT_PID}"
@@ -25,6 +26,7 @@ stop_heartbeat() {
 # Prints "Still working" after every 15 s of silence. Reads events from standard input: `output` resets the timer,
 # `step TITLE` names a step that is not on the screen, and `question PID` pauses the notices during a prompt. If the SSH
 # session drops during a prompt, this kills the prompting process, so that the script releases its lock.
+# Trusted: it signals only the process of this script that waits at a prompt.
 print_still_working_notices() {
   local event last='output' step='' silent=0 status
   while kill -0 "$$"; do

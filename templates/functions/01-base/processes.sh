@@ -2,6 +2,7 @@
 
 # Terminates all background jobs and their child processes. Every process is suspended first. A running process could
 # otherwise start a new child, or report an error when its child is terminated.
+# Trusted: it signals only processes that this script has started.
 stop_background_jobs() {
   local running pid frozen
   local -a pids
@@ -25,6 +26,7 @@ wait_for_killed_processes() {
 
 # Suspends a process and its descendants, and prints their IDs. The descendants of a child script are skipped, because
 # that script stops them itself.
+# Changes for its caller: suspends the given process.
 freeze_process_tree() {
   local pid="$1"
   local child children=''

@@ -145,5 +145,5 @@ replace_former_addresses() {
     if [[ "${former}" == *:* ]]; then boundary='[^0-9A-Za-z.:]'; fi
     program+="/${line_pattern}/s/(^|${boundary})${former//./\\.}(${boundary}|\$)/\\1${ADDRESSES_OF["${host}"]%% *}\\2/g;"
   done
-  sed -E "${program}"
+  sed --sandbox -E "${program}"
 }

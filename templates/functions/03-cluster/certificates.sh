@@ -2,6 +2,7 @@
 
 # Reissues the certificate PATH.crt, so that it also covers this host's new address. It keeps its key and its existing
 # names. The CA's private key is piped from etcd to openssl, so that the key is never written to a file.
+# Changes for its caller: rewrites the given certificate.
 reissue_certificate() {
   local path="$1"
   local names serial error

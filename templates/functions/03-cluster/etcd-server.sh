@@ -1,6 +1,7 @@
 # Starts a standalone etcd on a data directory, and makes it etcdctl's endpoint. The size limits are those of the
 # Control Plane's embedded etcd. The peer port listens only on loopback, so no member of the old cluster can connect.
 # Returns 1 if etcd exits; get_etcd_fatal_error then says why.
+# Changes for its caller: lets etcd write to the given directory.
 start_temporary_etcd() {
   local log_file="$1" directory="$2" listen_url="$3" client_url="$4"
   local certificates="${ETCDCTL_CACERT%/*}" megabytes
@@ -80,6 +81,7 @@ require_etcd_error_about_data() {
 
 # Stops the temporary etcd with SIGKILL, because SIGTERM takes 7 s while watchers are connected. Killing etcd is safe,
 # because it is built to survive crashes.
+# Trusted: it signals only processes that this script has started.
 stop_temporary_etcd() {
   if [[ -z "${ETCD_PID:-}" ]]; then return 0; fi
   kill -KILL "${ETCD_PID}" || true
@@ -106,6 +108,7 @@ get_snapshot_revision() {
 
 # Restores a snapshot as a new cluster whose only member is this host. A random cluster token makes the cluster ID
 # differ from that of every earlier restore, even on a rebuilt machine.
+# Changes for its caller: creates the given directory.
 restore_snapshot() {
   local file="$1" directory="$2"
   local size cluster_token

@@ -33,6 +33,7 @@ require_writable_plan_file() {
 }
 
 # Copies a restore plan to the file that --save-plan names.
+# Trusted: it writes only the file that the operator has named.
 save_restore_plan() {
   local plan="$1"
   cat -- "${plan}" >"${OPTIONS['--save-plan']}"

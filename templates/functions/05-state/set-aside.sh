@@ -18,6 +18,7 @@ set_aside() {
 }
 
 # Copies files or directories from the data directory into RUN_DIR/before, for a rollback. An existing copy is kept.
+# Changes for its caller: adds to RUN_DIR/before.
 copy_for_rollback() {
   local name
   run mkdir -p -- "${RUN_DIR}/before"
@@ -27,6 +28,7 @@ copy_for_rollback() {
 }
 
 # Copies a file or directory so that the copy appears complete or not at all, even across a power cut.
+# Changes for its caller: creates the given target.
 copy_atomically() {
   local source="$1" target="$2"
   run rm -rf -- "${RUN_DIR:?}/copying"

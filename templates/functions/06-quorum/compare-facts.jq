@@ -1,6 +1,7 @@
 # Describes the first difference between two restore plans, comparing the facts that check.sh found on the
 # hosts. Ignores timestamps, and the list of databases, which only serves to predict the outcome. A change
 # to that list is still noticed, because it raises etcd's revision.
+# Decides: whether a restore plan still holds.
 def describe_host: "\(.state // "unknown")\(if .revision then " at revision \(.revision)" else "" end)";
 
 [inputs.facts | del(.uptime, .time, .databases)] as [$old, $new]

@@ -2,6 +2,7 @@
 # watch.sh has its own version of the rule, and tests check that the two agree.
 # The input lists every server as {id, state, voters}. `state` is a result of probe_server, or `startable` for a
 # stopped member with intact data. `voters` is the list of voting members that the server reports, or null.
+# Decides: whether etcd may be restored.
 
 # Returns how many members of the input list make a majority.
 def quorum_size: length / 2 | floor + 1;

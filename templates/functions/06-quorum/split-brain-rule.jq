@@ -1,6 +1,7 @@
 # The rule that detects split brain, for triage.sh, recover.sh, promotions and verification. Include
 # quorum-rule.jq first. The input is that file's list of servers, with two optional fields: `clusterId`
 # (etcd's cluster ID), and `reportsNoLeader` (the server has said that it has no leader).
+# Decides: whether a second cluster is running.
 
 # Looks for a second etcd cluster besides $cluster. Returns the outside servers that have a leader
 # (`serving`) or may have one (`unknown`). A server is outside if it has another cluster ID, or is missing

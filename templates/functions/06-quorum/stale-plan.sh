@@ -12,6 +12,7 @@ require_guards_to_pass() {
 }
 
 # Runs check.sh with the given options, and exits if it fails.
+# Trusted: check.sh is read-only.
 run_check() {
   EXIT_HOOKS+=(record_old_cluster_leader)
   run_script_for_phase check.sh --host "${HOST}" "$@" >&3

@@ -240,6 +240,7 @@ open_backup() {
 
 # Writes the etcd snapshot of a backup to the path `target`. Call open_backup first, with the same `directory`. A
 # snapshot from an archive is checked against the manifest.
+# Changes for its caller: writes the given target.
 extract_snapshot() {
   local file="$1" directory="$2" target="$3"
   local extraction checksum

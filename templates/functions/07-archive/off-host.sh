@@ -84,6 +84,7 @@ describe_backup_target_login() {
 }
 
 # Runs rclone with root's configuration, a time limit and a proxy. Passes the remaining arguments on to rclone.
+# Changes for its caller: whatever the arguments ask for.
 call_rclone() {
   local seconds="$1" proxy="$2"
   HOME=/root http_proxy="${proxy}" https_proxy="${proxy}" with_timeout "${seconds}" rclone "${@:3}"

@@ -2,6 +2,7 @@
 # `docker save` can silently leave out layers. It also omits the name of an image that was specified by digest.
 
 # Exits unless an archive from `docker save` has every layer of its images, with the right checksum.
+# Trusted: tar passes each file to sha256sum, and extracts nothing.
 require_complete_image_archive() {
   local archive="$1" fix="$2"
   local members checksums missing

@@ -77,6 +77,7 @@ pull_missing_image() {
 
 # Deploys the stack without looking up its images in a registry, because there may be no registry. The command runs in
 # the stack file's directory, so that relative paths in the file work.
+# Changes for its caller: deploys the given stack.
 deploy_stack() (
   local file="$1"
   local text

@@ -20,6 +20,7 @@ snapshot_local_etcd_data() {
 
 # Stops the temporary etcd cleanly, so that it flushes every change to the database file. Status 143 also means success,
 # because etcd ends a clean shutdown by sending itself SIGTERM.
+# Trusted: it signals only processes that this script has started.
 shut_down_temporary_etcd() {
   local status=0 terminated=143
   kill -TERM "${ETCD_PID}" 2>/dev/null || true
@@ -47,6 +48,7 @@ append_checksum() {
 
 # Copies this host's etcd data directory, and sets COPIED_DIGEST to the digest of the copied data. Retries if the data
 # changed meanwhile. etcd can keep running, because an etcd without a leader writes only when it restarts.
+# Changes for its caller: replaces the given copy.
 copy_leaderless_etcd_data() {
   local copy="$1"
   local digest stop_command
@@ -65,6 +67,7 @@ copy_leaderless_etcd_data() {
 # Renames the newest Raft snapshot in the copied data, so that the temporary etcd can start on the next attempt. After a
 # power cut, etcd's database file can be older than that snapshot, and etcd then refuses to start. Without the snapshot,
 # etcd replays its write-ahead log instead. Exits if etcd failed for any other reason.
+# Changes for its caller: renames a file in the given copy.
 skip_newest_raft_snapshot() {
   local copy="$1"
   local failure newest

@@ -41,6 +41,7 @@ prepare_snapshot() {
 }
 
 # Deletes the temporary copies of etcd's data that phases 1 and 2 make.
+# Trusted: they are only copies.
 remove_working_copies() { run rm -rf -- "${RUN_DIR:?}/copy" "${RUN_DIR:?}/half" "${RUN_DIR:?}"/saving.db*; }
 
 # Prints the revision, creation time and path of each local backup that the restore plan lists.

@@ -21,6 +21,15 @@ query_with_reconnect() {
   done
 }
 
+# Runs statements in one session on an instance. The arguments are a time limit, a database id, the instance, and the
+# database's name in Postgres. The compiler begins each SQL file that has a `Writes:` comment with /* writes */.
+# Trusted: Postgres refuses to write unless a statement has that mark, and only the core may use those files.
+query_with_timeout() {
+  local settings="${SQL_CONFIGURE_SESSION}" statements=("${@:5}")
+  if [[ "${statements[*]}" != *'/* writes */'* ]]; then settings+='SET SESSION CHARACTERISTICS AS TRANSACTION READ ONLY'; fi
+  run_psql "${@:1:4}" "${settings}" "${statements[@]}"
+}
+
 # Runs several queries on several instances. The arguments are a time limit, a database id, the database's name in
 # Postgres, and then three for each query: the INSTANCES to run it on, a LABEL for its result, and the SQL. Prints
 # {INSTANCE: {LABEL: RESULT}}, leaving out the queries that have failed. Connecting takes longer than a query, so each

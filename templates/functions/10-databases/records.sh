@@ -20,6 +20,7 @@ read_etcd_database_state() {
 }
 
 # Reads the keys for read_etcd_database_state in one etcd transaction. Fails if `root` is not the right key prefix.
+# Trusted: its transaction consists only of `get` requests.
 read_etcd_state_under_key_root() {
   local root="$1" prefixes=("/hosts/${HOST}" /instances/ "${@:2}")
   local requests response values value

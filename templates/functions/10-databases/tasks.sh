@@ -1,6 +1,7 @@
 # Starts tasks of the Control Plane, and waits for them.
 
 # Sends a request to the Control Plane's API, and prints the id of the task that it starts, if any.
+# Changes for its caller: whatever the request asks for.
 start_api_task() {
   local method="$1" path="$2" request_file="${3:-/dev/null}"
   local response_file="${SCRATCH}/task-response" status

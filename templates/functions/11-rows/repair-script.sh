@@ -43,6 +43,7 @@ is_comparison_requested() {
 may_read_rows() { [[ -z "${OPTIONS['--skip-rows']:-}" ]]; }
 
 # Runs the repair script for a database with this script's options, and returns its exit status.
+# Changes for its caller: what repair.sh declares.
 run_repair_script() {
   local database="$1" arguments=("${@:2}")
   local script="${SELF%/*/*}/databases/repair.sh"

@@ -7,6 +7,7 @@
 #   is_complete       false if there may be more such commits than were counted
 # `agrees` tests whether both instances have the same commit under one transaction id. It compares the
 # commit times, because after a fork the instances use the same ids for different commits.
+# Decides: whether an instance has all commits of another.
 def agrees($mine; $theirs):
   $mine and $theirs and ($mine[0] == $theirs[0] or $mine[0] == null or $theirs[0] == null);
 # Counts the distinct commit times among the [TIME, IS_OWN] pairs that meet a condition.

@@ -7,6 +7,7 @@
 #   - the host is fenced, and a survivor has all the WAL that the old primary had reported to etcd
 # Reads the node, its instances' answers, and the servers that still run the old cluster. Prints the node
 # with an `outcome`, such as "promote". The field `missing` lists the instances that it has to wait for.
+# Decides: which instance is promoted, and when.
 def is_named: IN($named / "," | .[]);
 def is_destroyed: .is_locked_out or IN(.host; $destroyed / "," | .[]);
 def is_fenced($node): IN(.host; $node.fenced[]);

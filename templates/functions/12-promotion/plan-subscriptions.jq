@@ -6,6 +6,7 @@
 #   line 3   the promoted nodes and subscribers that have not answered, or `-`
 #   then     for each subscriber that is ready: DATABASE:NODE SUBSCRIBER PRIMARY SUBSCRIBER_PRIMARY SLOTS
 # NODE, PRIMARY and SLOTS describe the promoted node. SUBSCRIBER_PRIMARY is `removed` for a removed node.
+# Decides: where each subscription resumes.
 input as {$holds, $promotions} | input as {$id, $spec, $instances}
 | INDEX(input | to_entries[] | (.value.node_metadata | values) + {instance: .key}; .node) as $metadata
 | [$spec.nodes[].name | select($holds["\($id):\(.)"] | not)] as $unheld

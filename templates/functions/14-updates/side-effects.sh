@@ -72,6 +72,7 @@ stop_instances_again() {
 
 # Asks the API to `start` or `stop` an instance, and waits for that task. It is saved in a file of its own, because the
 # caller still needs the task of the update.
+# Changes for its caller: starts or stops the given instance.
 run_instance_task() {
   local database="$1" instance="$2" verb="$3"
   local file="${SCRATCH}/instance-task.json" task

@@ -1,5 +1,5 @@
 # Contains every decision that depends on the Control Plane's version number. Other differences between its versions are
-# detected without the number. The manual's versions.md lists both kinds.
+# detected without the number. This folder's README.md lists both kinds.
 
 # Prints true if the running Control Plane is recent enough to have the named behaviour, or else false. A development
 # build counts as an old version.

@@ -4,6 +4,7 @@
 #                 null. But if the differences will be repaired ($will_repair), any survivor will do
 #   losses        the periods whose commits each survivor has missed, or null if that could not be determined
 #   findings      one sentence for each lost node whose commits the survivors may not all have received
+# Decides: which survivor is copied.
 def names: map(.node) | join(", ");
 # Returns the time of the last commit that a survivor has received from a lost node.
 def last_commit: (.last_applied | values | tonumber | floor | todate) // .committed_at;

@@ -4,6 +4,7 @@
 #   repair   copies missed commits between the survivors
 #   accept   replaces `repair` if only one node survives, or if the operator accepts divergence
 #   remove   sends the request
+# Decides: which nodes are dropped.
 include "remove-hosts";
 include "update-details";
 

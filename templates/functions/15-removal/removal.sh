@@ -373,6 +373,7 @@ delete_instance_etcd_users() {
 }
 
 # Deletes an etcd user, if it exists. etcdctl also fails for a missing user, so a failure is checked against the list.
+# Changes for its caller: deletes the given login.
 delete_etcd_user() {
   local user="$1"
   local users

@@ -102,6 +102,7 @@ is_divergence_accepted() {
 
 # In a dry run, shows which rows differ between the surviving nodes: either the changes that the repair would apply, or
 # the differences that --accept-divergence would leave.
+# Trusted: without --apply, repair.sh changes no row.
 preview_row_repair() {
   local database="$1"
   local hosts status=0
@@ -113,6 +114,7 @@ preview_row_repair() {
 # Copies the commits that a surviving node has missed, by running the repair script. The repair must run before the lost
 # node is removed. It needs the lost node's entry in Spock to tell which rows came from that node. It also needs the WAL
 # that the lost node's slot retains, to tell which rows that node has deleted.
+# Changes for its caller: what repair.sh declares.
 repair_surviving_nodes() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"

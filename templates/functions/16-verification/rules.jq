@@ -10,6 +10,7 @@
 #   about      the affected objects, such as a slot. An operator who accepts the finding accepts it only for
 #              these objects
 #   action     what the script does about the finding with --apply
+# Decides: the verdict on a database.
 include "etcd-servers";
 include "failovers";
 include "reasons";

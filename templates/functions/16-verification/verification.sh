@@ -162,6 +162,7 @@ restart_spock_apply_worker() {
 
 # Runs the repair script for each database whose verification report asks for a row comparison. Then updates that report
 # in REPORTS with the result. The argument `mode` is `apply`, or `preview` for a dry run.
+# Trusted: repair.sh changes a row only if the operator has approved that plan.
 compare_rows_where_needed() {
   local mode="$1"
   local to_compare database status failovers outcome report others

@@ -264,6 +264,7 @@ report_uncopied_data() {
 # node updates it during the copy: Spock's conflict resolution may keep the copied row and discard the update.
 # A closed node is repaired without asking. If the node is already open to clients, as with --writes-paused, the
 # operator must approve the repair.
+# Changes for its caller: what repair.sh declares.
 repair_rows_of_copied_nodes() {
   local database="$1" copied="$2"
   local node sources option status=0

@@ -2,6 +2,7 @@
 # remaining `actions`. The table at the end of this file lists the possible actions in order, with
 # conditions. Each condition is tested as if the actions above it had been applied. When a script plans
 # again after an action, it skips the rows up to that action.
+# Decides: which updates a database gets.
 include "addition-facts";
 include "addition-actions";
 

@@ -33,6 +33,7 @@ require_valid_recipients() {
 }
 
 # Copies the new backup to the rsync target and the rclone target, where configured. Tries both, even if one fails.
+# Changes for its caller: adds the backup to the given target.
 copy_off_host() {
   local rsync_target="$1" rclone_target="$2" proxy="$3"
   local file="${ENCRYPTED_FILE:-${BACKUP_FILE}}" encrypted="${ENCRYPTED_FILE:+yes}" now
@@ -55,6 +56,7 @@ copy_off_host() {
 }
 
 # Copies a backup to one off-host target. On failure, explains why and returns 1.
+# Changes for its caller: adds the backup to the given target.
 try_off_host_copy() {
   local program="$1" file="$2" target="$3" proxy="$4"
   local problem
@@ -84,6 +86,7 @@ explain_failed_copy() {
 }
 
 # Copies a file into a directory with rsync or rclone. Either the file or the directory may be remote.
+# Changes for its caller: adds a file to the given directory.
 try_copy_with_rsync_or_rclone() {
   local program="$1" file="$2" directory="$3" proxy="$4"
   local status=0 output
@@ -101,6 +104,7 @@ try_copy_with_rsync_or_rclone() {
 
 # Copies a file with rsync. Some network shares refuse chmod, and rsync then reports a partial transfer although the
 # content is complete. So after a partial transfer, this compares checksums, and succeeds if they match.
+# Changes for its caller: adds a file to the given directory.
 copy_with_rsync() {
   local file="$1" directory="$2"
   local differing status=0 partial=23
@@ -113,6 +117,7 @@ copy_with_rsync() {
 }
 
 # Runs rsync with time limits, and without SSH prompts.
+# Changes for its caller: whatever the arguments ask for.
 call_rsync() {
   with_timeout "${DEADLINE_TRANSFER}" rsync --no-motd --timeout "$((600 * ${WAIT_FACTOR:-1}))" --rsh 'ssh -oBatchMode=yes' "$@"
 }
@@ -120,6 +125,7 @@ call_rsync() {
 # Copies a file with rclone. An upload is first tried without rclone's usual checks of the bucket, because the
 # credentials may be write-only. The server still verifies the checksum. The checks are turned off by environment
 # variables, because an old rclone ignores unknown variables but rejects unknown flags.
+# Changes for its caller: adds a file to the given directory.
 copy_with_rclone() {
   local proxy="$1" file="$2" directory="$3"
   local status=0 timed_out=124
@@ -134,6 +140,7 @@ copy_with_rclone() {
 
 # Downloads the off-host copy of BACKUP_FILE, and compares it with the file that was sent. The argument `suffix` is .age
 # for an encrypted copy, and otherwise empty.
+# Trusted: it copies only into the directory of this rehearsal.
 verify_off_host_copy() {
   local program="$1" target="$2" proxy="$3" suffix="$4"
   local name="${BACKUP_FILE##*/}${suffix}" sent="${BACKUP_FILE}" fetched="${RUN_DIR}/copy"

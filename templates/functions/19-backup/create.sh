@@ -70,6 +70,7 @@ let_recovery_start_during_backup() {
   flock --unlock "${LOCK_FD}"
 }
 
+# Trusted: it deletes only the unfinished backup of this run.
 remove_partial_backup() {
   if [[ -n "${STAGING_DIR}" ]]; then run rm -rf -- "${STAGING_DIR:?}"; fi
 }

@@ -1,5 +1,6 @@
 # Packs the new etcd snapshot and the configuration files into a tar archive in the staging directory.
 
+# Changes for its caller: the files of the backup that is being written.
 pack_archive() {
   local directory="$1"
   local archive="${STAGING_DIR}/archive.tar"
@@ -15,6 +16,7 @@ pack_archive() {
 
 # Runs tar --create or --compare on a backup archive. The archive consists of the manifest, the configuration files that
 # the manifest lists, and any further arguments, which name files in STAGING_DIR.
+# Changes for its caller: with --create, writes the given archive.
 run_tar_on_backup() {
   local operation="$1" archive="$2" directory="$3"
   local listing
@@ -28,6 +30,7 @@ run_tar_on_backup() {
 }
 
 # Writes the start of the archive to a file: everything up to the snapshot's data, including its tar header.
+# Changes for its caller: the files of the backup that is being written.
 write_archive_head() {
   local directory="$1" target="$2"
   local block
@@ -41,6 +44,7 @@ write_archive_head() {
 # Turns the snapshot file into the tar archive in place, to avoid writing the large snapshot a second time. The
 # archive's other files are inserted in front of the snapshot. ext4 and XFS can insert whole blocks at the start of a
 # file. On other file systems this function fails, and leaves the snapshot as it is.
+# Changes for its caller: the files of the backup that is being written.
 convert_snapshot_to_archive() {
   local directory="$1"
   local head="${SCRATCH}/head.tar" snapshot="${STAGING_DIR}/snapshot.db" block=4096 record=81920 length size

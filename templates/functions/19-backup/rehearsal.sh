@@ -39,6 +39,7 @@ fail_rehearsal() {
   die 78 "${BACKUP_FILE} ${problem}" "run ${backup_command}, then run this script again"
 }
 
+# Trusted: they are only copies.
 remove_rehearsal_data() { run rm -rf -- "${RUN_DIR:?}/copy" "${RUN_DIR:?}/snapshot.db"; }
 
 # Exits unless every voting member is a server of the inventory.
@@ -173,6 +174,7 @@ compare_restore_with_live_cluster() {
 #   token_window    the seconds that phase 3 waits for old etcd auth tokens to expire, added to the estimated time
 #   revision_bump   the number that a recovery adds to etcd's revision. A backup that lags by at least this many
 #                   revisions counts as out of date, because it was probably taken before a recovery
+# Trusted: it deletes only the directory of this rehearsal.
 check_backup_age_and_report() {
   local token_window="$1" revision_bump="$2"
   local created now elapsed loss needs subject='This cluster' writes=$((LIVE_REVISION - BACKUP_REVISION))

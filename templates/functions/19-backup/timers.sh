@@ -66,6 +66,7 @@ install_timer_scripts() {
 
 # Writes the script that the timers run. That script retries a failed backup itself, because older releases of systemd
 # cannot restart a oneshot service.
+# Changes for its caller: writes the given file.
 write_timer_job_script() {
   local path="$1"
   run write_file "${path}" <<'END'
@@ -140,6 +141,7 @@ END
 }
 
 # Takes the first backup. It runs the installed copy of backup.sh, to prove that the copy can find its tools.
+# Changes for its caller: what backup.sh declares.
 take_first_backup() {
   local directory="$1"
   local script="${directory}/before/backup.sh"

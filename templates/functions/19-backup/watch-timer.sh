@@ -49,6 +49,7 @@ install_bundle_checksums() {
 
 # Writes the script that the timer runs. The script looks for node_exporter on every run, so node_exporter may also be
 # installed later.
+# Changes for its caller: writes the given file.
 write_watch_timer_script() {
   local path="$1"
   run write_file "${path}" <<'END'

@@ -1,4 +1,5 @@
 # Reads the facts that check.sh has collected, and prints the restore plan. derive_restore_plan adds its checksum.
+# Decides: what phases 1 to 4 do.
 include "promotion-rule";
 include "orchestrator-plan";
 include "list-effects";

@@ -5,6 +5,7 @@
 # a missed failover, and a network partition is ruled out.
 # Only the operator can rule out a partition, because from this host it can look like a power failure.
 # Evidence of a missed failover overrides what the operator says.
+# Decides: whether a replica may be promoted without being compared.
 
 # Returns this host's entry in the list of servers.
 def own: .host as $host | .servers[] | select(.id == $host);

@@ -1,4 +1,5 @@
 # Chooses the next step from the state document, both for a real run and for --status. Start with the table at the end.
+# Decides: which script runs next, and where.
 include "assess-scripts";
 
 # Returns the next step, with these fields:

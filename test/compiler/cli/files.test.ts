@@ -20,6 +20,7 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { quoteShellWord } from '../../../compiler/text/shell-quote.ts';
 import { type Built, built, nodeOptions } from '../built.ts';
 import { inventoryText, type World } from '../inventories.ts';
 
@@ -46,6 +47,11 @@ function shell(script: string) {
     timeout: 300_000,
   });
   return { ...ran, seconds: (performance.now() - began) / 1000 };
+}
+
+/** In a namespace of its own, any user may mount. */
+function shellWithOwnMounts(script: string) {
+  return shell(`unshare --mount --map-root-user bash -c ${quoteShellWord(script)} _ "$@"`);
 }
 
 const stackTrace = /^\s+at .*[:(]\d+:\d+\)?$/mu;
@@ -245,10 +251,8 @@ describe('operating system errors', () => {
   });
 
   test('the disk is full, or the directory is not writable', () => {
-    const ran =
-      shell(`set -e; mkdir small; mount -t tmpfs -o size=100k none small 2>/dev/null || exit 99
+    const ran = shellWithOwnMounts(`set -e; mkdir small; mount -t tmpfs -o size=100k none small
       "$@" compile inventory.json --out small/out --no-lint || echo "status $?"; ls -A small; umount small`);
-    if (ran.status === 99) return;
     expect(ran.stderr).toContain('error[BUN005]: the bundle cannot be written: ');
     expect(ran.stderr).toContain('no space left on device');
     expect(ran.stdout).toBe('status 2\n');
@@ -257,10 +261,8 @@ describe('operating system errors', () => {
   test('plan init leaves no partial inventory on a full disk', () => {
     const host = { id: 'h-1', peer_addresses: ['10.0.0.1'], etcd_mode: 'server' };
     writeFileSync(join(place, 'hosts.json'), JSON.stringify({ hosts: [host] }));
-    const ran =
-      shell(`set -e; mkdir tiny; mount -t tmpfs -o size=4k none tiny 2>/dev/null || exit 99
+    const ran = shellWithOwnMounts(`set -e; mkdir tiny; mount -t tmpfs -o size=4k none tiny
       echo >tiny/fill; "$@" init --from-hosts hosts.json --out tiny/i.json || echo "status $?"; ls -A tiny; umount tiny`);
-    if (ran.status === 99) return;
     expect(ran.stderr).toContain(
       'error[INIT005]: the inventory cannot be written: no space left on device',
     );

@@ -15,6 +15,7 @@ import { findUsualFunctions } from '../../../compiler/review/paths.ts';
 import { describeAuditParts, getAuditPartOf } from '../../../compiler/review/review-parts.ts';
 import { locateSections } from '../../../compiler/review/sections.ts';
 import { memoize } from '../../../compiler/text/memoize.ts';
+import { bundleOf } from '../../goldens.ts';
 import { unwrap } from '../../tools/unwrap.ts';
 import { inventoryOf } from '../inventories.ts';
 import { filesOf, lost } from '../review/delivered.ts';
@@ -49,8 +50,8 @@ test('every change links to its declaration', () => {
 function listShownFunctions(html: string, title: RegExp): readonly string[] {
   return html
     .split('<section ')
-    .filter((panel) => title.test(/<strong>(\d+\. .*?)</u.exec(panel)?.[1] ?? ''))
-    .flatMap((panel) => panel.match(/(?<=<pre id="_)\w+/gu) ?? []);
+    .filter((panel) => title.test(/<strong>((?:\d+\.|Core:) .*?)</u.exec(panel)?.[1] ?? ''))
+    .flatMap((panel) => panel.match(/(?<=<pre id="_)\w+(?=")/gu) ?? []);
 }
 
 const getPart = (title: string) =>
@@ -75,19 +76,19 @@ test('every shared function is shown once, and every link to one leads to a scri
 
 test.each([
   [
-    /quorum, on the usual path/u,
+    /Core: Restoring/u,
     ['require_quorum_lost', 'force_new_swarm_cluster', 'block_unsafe_promotions'],
   ],
-  [/quorum, on other paths/u, ['create_swarm', 'apply_new_address', 'load_backup']],
-  [/promotion, on the usual path/u, ['lift_promotion_holds']],
-  [/row repair/u, ['change_nodes']],
-  [/backups and monitoring/u, ['prune_backups']],
+  [/Core: Promotion/u, ['lift_promotion_holds']],
+  [/Core: Rarer/u, ['create_swarm', 'apply_new_address', 'change_nodes', 'prune_backups']],
+  [/quorum, on the usual path/u, ['probe_server']],
+  [/quorum, on other paths/u, ['load_backup']],
 ])('the code of %s has %j', (title, names) => {
   expect(listShownFunctions(textOf('AUDIT.html'), title)).toEqual(expect.arrayContaining(names));
 });
 
 test('the overview gives the sum of the lines that each part lists, and each part is signed alone', () => {
-  const rows = [...sheet.matchAll(/^\| \[(.+?)\].*\| ([\d,]+ \| [\d,]+) \|$/gmu)];
+  const rows = [...sheet.matchAll(/^\| \[(.+?)\]\S+: .*\| ([\d,]+ \| [\d,]+) \|$/gmu)];
   const sum = (numbers: readonly string[] | null) =>
     (numbers ?? []).reduce((total, each) => total + Number(each.replace(',', '')), 0);
   expect(rows).toHaveLength(8);
@@ -113,6 +114,12 @@ test.each([
   /--snapshot-interval 10000/u,
 ])("the cluster's review mentions %s", (effect) => {
   expect(clusterReview).toMatch(effect);
+});
+
+test("with mTLS, the review's command for the running cluster has the certificates", async () => {
+  expect(findText(await bundleOf('five-servers-and-clients'), 'REVIEW.md')).toMatch(
+    /^plan init --from 'https:\S+' --cacert '.+' --cert '.+' --key '.+' --check inventory.json$/mu,
+  );
 });
 
 test('the owner is asked to accept warnings only if there are any', () => {
@@ -165,7 +172,7 @@ test('what a total loss needs is part of its usual recovery', () => {
   const review = [...emitBundle(plan, null, loadTemplates())].find(
     ({ path }) => path === 'AUDIT.html',
   );
-  expect(listShownFunctions(review?.text ?? '', /on the usual path/u)).toEqual(
+  expect(listShownFunctions(review?.text ?? '', /on the usual path|Core: (?!Rarer)/u)).toEqual(
     expect.arrayContaining(['load_backup', 'require_usable_stack_file', 'create_swarm']),
   );
 });

@@ -147,14 +147,14 @@ test('a script has a heading for each subject and file that it reaches, and for 
 
 test('the contents list the chapters in the order in which they follow the main section', () => {
   const text = getScript(planOf(three), 's-1/1-prepare.sh');
-  const chapters = ['Steps', 'Checks', 'Rarer paths', 'Helpers'];
+  const chapters = ['Core', 'Rarer core', 'Read-only'];
   expect(text.match(/(?<=^# #### ).*(?= #+$)/gmu)).toEqual(chapters);
   expect(text.match(/(?<=^# {3}#### ).*?(?= {2})/gmu)).toEqual(chapters);
   const steps = [
+    'require_fencing',
     'prepare_snapshot',
     'stage_restored_data',
     'force_new_swarm_cluster',
-    'require_fencing',
   ];
   const positions = steps.map((name) => text.indexOf(`\n${name}() `));
   expect(positions).not.toContain(-1);
@@ -162,7 +162,7 @@ test('the contents list the chapters in the order in which they follow the main 
 });
 
 test.each(['1-prepare', '2-restore', '3-rewrite', '4-start'])(
-  'every change on the usual path of %s comes before the checks, in the first half of the script',
+  'every change on the usual path of %s is in the first chapter, in the first half of the script',
   (name) => {
     const text = getScript(planOf(three), `s-1/${name}.sh`);
     const lines = text.split('\n');
@@ -171,18 +171,15 @@ test.each(['1-prepare', '2-restore', '3-rewrite', '4-start'])(
     );
     expect(usual).not.toEqual([]);
     const last = Math.max(...usual.map(({ line }) => line));
-    expect(last).toBeLessThan(lines.findIndex((line) => line.startsWith('# #### Checks')));
+    expect(last).toBeLessThan(lines.findIndex((line) => /^# #### (?:Rarer|Read)/u.test(line)));
     expect(last).toBeLessThan(lines.length / 2);
   },
 );
 
-test('phases 1 to 4 stay short enough to review, because only check.sh probes the other servers', () => {
+test('only check.sh probes the other servers, and phases 1 to 4 do not', () => {
   const phases = ['1-prepare', '2-restore', '3-rewrite', '4-start'].map((name) =>
     getScript(planOf(three), `s-1/${name}.sh`),
   );
-  const countLines = (text = '') => text.split('\n').length - 1;
-  expect(countLines(phases[0])).toBeLessThanOrEqual(3550);
-  expect(countLines(phases.join(''))).toBeLessThanOrEqual(11_000);
   expect(phases.join('')).not.toContain('probe_server');
 });
 

@@ -1,7 +1,10 @@
 // @module-tag slow
 // The diff of bundle.lock is the review of a change, and `plan verify --lock` ties a bundle to that file.
 
-import { rmSync } from 'node:fs';
+import { execFileSync } from 'node:child_process';
+import { appendFileSync, cpSync, mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { diffLines } from 'diff';
 import { expect, test } from 'vitest';
 import { verifyBundle } from '../../../compiler/pack/verify.ts';
@@ -18,6 +21,18 @@ function listAddedLines(change: Partial<World>): readonly string[] {
   const hunks = diffLines(getLock(files), getLock(filesOf({ ...world, ...change })));
   return hunks.flatMap(({ added, value }) => (added ? value.trim().split('\n') : [])).slice(0, -1);
 }
+
+test('a compiler with another comment in one file has another digest', () => {
+  const copy = mkdtempSync(join(tmpdir(), 'source-'));
+  for (const path of ['compiler', 'templates', 'package.json'])
+    cpSync(path, join(copy, path), { recursive: true });
+  const print = "console.log((await import('./compiler/package/source.ts')).digestSource())";
+  const digestCopy = () =>
+    execFileSync(process.execPath, ['--eval', print], { cwd: copy, encoding: 'utf8' });
+  expect(getLock(files)).toContain(`\ncompiler-source sha256:${digestCopy()}`);
+  appendFileSync(join(copy, 'compiler/plan/build.ts'), '// another commit\n');
+  expect(getLock(files)).not.toContain(digestCopy());
+});
 
 test('a new client host is one line', () => {
   expect(listAddedLines({ clients: ['-', '-'] })).toEqual([

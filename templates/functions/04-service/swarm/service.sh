@@ -148,6 +148,7 @@ stop_service() {
 
 # Scales the Control Plane's service to 0 again if it still has a scheduled task. Prints `scheduled` then, and otherwise
 # `stopped`. Swarm can miss a scale-down while it is replacing a task, and would start the new task 5 s later.
+# Changes for its caller: scales the service to 0.
 cancel_pending_swarm_tasks() {
   local tasks
   tasks=$(docker_once service ps -q -f desired-state=running -f desired-state=ready "${SERVICE}") || return

@@ -2,6 +2,7 @@
 # guard is a bind mount of a missing directory, which makes the task fail. Swarm keeps retrying, so the task starts as
 # soon as the recovery script on that server creates the directory. The service's original settings are saved in labels,
 # from which update_and_unblock_service restores them.
+# Changes for its caller: updates the given server's service.
 block_start_until_recovered() {
   local service="$1" data_dir="$2" recovery_id="$3"
   local guard="${data_dir}/plan-recovery/joined/${recovery_id}"
@@ -32,6 +33,7 @@ get_saved_restart_delay() {
 
 # Updates a Swarm service with the given options. If the service has a start guard (the bind mount that keeps it from
 # starting with old data), also removes the guard and restores the original settings.
+# Changes for its caller: updates the service.
 update_and_unblock_service() {
   local service="$1"
   local saved_delay saved_mode limits limit

@@ -3,6 +3,7 @@
 
 # Prints a container on this host in which psql can reach the database, or nothing if none can be started. Swarm may
 # replace the container at any time, so the result is cached for only a few seconds, or until a query fails.
+# Trusted: it starts only an idle container, which is removed when the script exits.
 get_psql_container() (
   local database="$1" instance="$2"
   local file="${SCRATCH}/client.${database}" lock expiry container
@@ -127,6 +128,7 @@ remove_psql_service() {
 
 # Removes this script's helper Swarm services for psql. A service that the calling script started is left to that
 # script.
+# Trusted: it removes only the idle containers that this script has started.
 remove_own_psql_services() {
   local file
   for file in "${SCRATCH}"/own-client-service.*; do remove_psql_service "${file##*.}" || return; done

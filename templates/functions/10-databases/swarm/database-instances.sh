@@ -36,14 +36,15 @@ can_query_database() { true; }
 
 # Runs queries in one psql session on an instance, which may be on any host, and prints their results. The superuser may
 # only connect from the database's own network, so psql runs there with an instance's certificate, as Spock does.
-query_with_timeout() {
+# Changes for its caller: whatever the statements change.
+run_psql() {
   local seconds="$1" database="$2" instance="$3" database_name="$4"
   local container connection sql status=0
   local -a psql_command
   connection=$(get_connection_string "${database}" "${instance}") || return
   container=$(get_psql_container "${database}" "${instance}") || return
   psql_command=(env "PGDATABASE=${database_name}" psql -XAtwq -d "${connection}")
-  for sql in "${SQL_CONFIGURE_SESSION}" "${@:5}"; do psql_command+=(-c "${sql}"); done
+  for sql in "${@:5}"; do psql_command+=(-c "${sql}"); done
   if [[ -n "${container}" ]]; then
     with_timeout "${seconds}" 'docker' exec "${container}" "${psql_command[@]}" || status=$?
   else

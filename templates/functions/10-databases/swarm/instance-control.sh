@@ -54,6 +54,7 @@ describe_how_to_restart_instance() {
 }
 
 # Runs the pg_waldump of the instance's own image, with its data mounted read-only.
+# Trusted: pg_waldump only reads.
 read_wal() {
   local instance="$1" directory="$2" options=("${@:3}")
   local database image

@@ -29,11 +29,12 @@ can_query_database() {
 }
 
 # Runs queries in one psql session on an instance, which may be on any host, and prints their results.
-query_with_timeout() {
+# Changes for its caller: whatever the statements change.
+run_psql() {
   local seconds="$1" database="$2" instance="$3" database_name="$4"
   local sql
   local -a queries=()
-  for sql in "${SQL_CONFIGURE_SESSION}" "${@:5}"; do queries+=(-c "${sql}"); done
+  for sql in "${@:5}"; do queries+=(-c "${sql}"); done
   run_postgres_client "${seconds}" "${database}" "${instance}" "${database_name}" psql -XAtwq "${queries[@]}"
 }
 
@@ -64,6 +65,7 @@ find_newest_pg_dump() {
 
 # Runs psql or pg_dump against an instance, as the superuser. The superuser's certificate comes from etcd, because this
 # host may be a new machine that has no copy on disk.
+# Changes for its caller: whatever the program changes.
 run_postgres_client() {
   local seconds="$1" database="$2" instance="$3" database_name="$4" program="$5" flags="$6" arguments=("${@:7}")
   local access host port connection configured directory search_path='' status=0

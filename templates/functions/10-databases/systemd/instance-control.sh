@@ -46,6 +46,7 @@ describe_how_to_restart_instance() {
 }
 
 # Runs pg_waldump on an instance's WAL, using the Postgres version that wrote it. Times are printed in UTC.
+# Trusted: pg_waldump only reads.
 read_wal() {
   local directory="$2" options=("${@:3}")
   local version configured

@@ -118,6 +118,7 @@ collect_stack_dependencies() {
 
 # Adds the Docker stack file to the backup: the file that the inventory names, or else an export of the running
 # services. A Swarm worker cannot export services, so it needs a file.
+# Trusted: the only other file that it writes is the copy in plan-recovery/.
 collect_stack_file() {
   local target="$1"
   local exported is_worker
