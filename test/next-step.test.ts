@@ -121,7 +121,7 @@ function observe({ world: { fates, situation, isUnattended }, host, options }: V
     machine: {
       credentials: hasLogin ? 'intact' : 'none',
       finished_phases: host === 'host-1' ? ['prepare', 'restore', 'rewrite', 'start'] : [],
-      ...{ is_join_unfinished: false, needs_forced_swarm: false },
+      ...{ is_join_unfinished: false, needs_new_cluster: false },
     },
     databases: {
       held: need === 'a primary' ? ['app:n1'] : [],
@@ -147,7 +147,9 @@ async function play(visits: readonly Visit[]): Promise<readonly Step[]> {
         then .run.position = $step.position | play else $step | {action, script} end;
     play`;
   const input = visits.map((visit) => JSON.stringify(observe(visit))).join('\n');
-  const steps = await $({ input })`jq -c -L templates/functions/23-next-step ${program}`.lines();
+  const steps = await $({
+    input,
+  })`jq -c -L templates/functions/23-next-step -L templates/functions/23-next-step/swarm ${program}`.lines();
   return steps.map((line) => JSON.parse(line));
 }
 

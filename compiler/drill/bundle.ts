@@ -18,8 +18,7 @@ import type { Plan } from '../plan/ir.ts';
 import { readPlan } from '../plan/read.ts';
 import { listRecoveryHosts } from '../plan/steps.ts';
 import { describeFindings, openBundle } from '../review/open.ts';
-import { resolveLostHosts } from './loss.ts';
-import type { Situation } from './stage.ts';
+import { resolveLostHosts, type Situation } from './loss.ts';
 
 export interface DrillBundle {
   readonly files: readonly Entry[];

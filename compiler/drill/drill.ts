@@ -6,18 +6,13 @@ import { getErrorMessage } from '../io/read.ts';
 import { type DrillBundle, loadBundle } from './bundle.ts';
 import type { Incident } from './incident.ts';
 import { createLogDirectory, saveLogs } from './logs.ts';
+import type { Situation } from './loss.ts';
 import { findPartitionBlocker } from './loss.ts';
 import { playDrill } from './play.ts';
 import { openSandbox } from './sandbox.ts';
 import { runInteractiveShells } from './shell.ts';
 import { findShellError } from './shell-errors.ts';
-import {
-  chooseIncident,
-  describeIncident,
-  getBundleDirectory,
-  type Situation,
-  setUpDrill,
-} from './stage.ts';
+import { chooseIncident, describeIncident, getBundleDirectory, setUpDrill } from './stage.ts';
 import { formatVerdict, hasPassed, judgeDrill, type Verdict } from './verdict.ts';
 import { readWorld } from './world.ts';
 

@@ -7,7 +7,8 @@ import { markHostsLost } from '../inventory/rules/draft.ts';
 import type { Plan } from '../plan/ir.ts';
 import { parseStoredInventory, reconstructInventory } from '../plan/source.ts';
 import { type Incident, wasPartitioned } from './incident.ts';
-import type { Situation } from './stage.ts';
+
+export type Situation = 'return' | 'destroyed' | 'mixed' | 'backup' | 'partition';
 
 /**
  * Converts the host and zone names in `--lost` to host ids. The drill deliberately does not recompile the bundle with

@@ -15,6 +15,7 @@ import {
   type Replica,
   wasPartitioned,
 } from './incident.ts';
+import type { Situation } from './loss.ts';
 import { copyIn, installSimulation } from './sandbox.ts';
 import {
   changeWorld,
@@ -24,8 +25,6 @@ import {
   runOnHost,
   runOutsideSimulatedHosts,
 } from './world.ts';
-
-export type Situation = 'return' | 'destroyed' | 'mixed' | 'backup' | 'partition';
 
 /** Returns the bundle's directory on the simulated hosts. As on real hosts, it is under /opt/plan. */
 export const getBundleDirectory = ({ cluster }: Plan): string => `/opt/plan/${cluster.name}-drill`;

@@ -14,7 +14,7 @@ import { findFunctionsWithChanges } from './changes/collect.ts';
  * - writing SQL: it is the text of a statement that writes
  * - guard: it stops the script unless a change is safe
  */
-export type CoreReason = 'change' | 'tool' | 'trusted' | 'rule' | 'writing SQL' | 'guard';
+type CoreReason = 'change' | 'tool' | 'trusted' | 'rule' | 'writing SQL' | 'guard';
 
 /** Maps the name of each function of the core to the reason why it is there. */
 export type Core = ReadonlyMap<string, CoreReason>;

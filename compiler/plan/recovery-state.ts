@@ -54,7 +54,7 @@ export const recoveryStateSchema = z.strictObject({
     credentials: z.enum(['intact', 'damaged', 'none']),
     is_join_unfinished: flag,
     finished_phases: names.describe('The roles whose dry runs the recovery host can skip.'),
-    needs_forced_swarm: flag.describe('The Swarm has lost its leader since phase 4 began.'),
+    needs_new_cluster: flag.describe('The Swarm has lost its leader since phase 4 began.'),
   }),
   hosts: z.array(host),
   nodes: z.array(databaseNodeSchema),

@@ -408,7 +408,7 @@ get_state() {
     --arg old_cluster "${OLD_CLUSTER_HOSTS}" --arg cleared "${CLIENTS_WITHOUT_OLD_DATA}" \
     --arg without_timers "${SERVERS_TO_SET_UP}" --arg credentials "${credentials}" \
     --arg is_join_unfinished "${IS_JOIN_UNFINISHED}" --arg finished_phases "${FINISHED_PHASES}" \
-    --arg needs_forced_swarm "${NEEDS_FORCE_NEW_CLUSTER}" --argjson options "${options}" --arg requests "${REQUESTS}" \
+    --arg needs_new_cluster "${NEEDS_FORCE_NEW_CLUSTER}" --argjson options "${options}" --arg requests "${REQUESTS}" \
     --argjson position "${POSITION}" --arg last_applied "${LAST_APPLIED}" --arg is_set_up_tried "${IS_SET_UP_TRIED}" \
     --arg unfinished_databases "${UNFINISHED_DATABASES}" --arg postponed "${POSTPONED}" --arg failure "${failure}" \
     --rawfile hosts /dev/fd/4 --rawfile scripts /dev/fd/5 4<<<"${hosts}" 5<<<"${scripts}" <<<"${RECORDS:-null} ${NODES}"
@@ -837,7 +837,7 @@ resume_earlier_recovery() {
 may_apply_without_asking() {
   local role="$1"
   if is_status_only; then return 1; fi
-  [[ -n "${OPTIONS[--yes]:-}" ]] || { [[ -n "${LAST_APPLIED}" ]] && is_restore_phase "${role}"; }
+  [[ -n "${OPTIONS[--yes]:-}" ]] || { [[ -n "${LAST_APPLIED}" ]] && is_one_of "${role}" restore rewrite start; }
 }
 
 # Shows the effects that the script's dry run has reported, and returns once the script may be applied. Exits if
@@ -867,6 +867,7 @@ confirm_script() {
 
 # Succeeds if the script interrupts no client and loses no data. Such a script is applied without a prompt, because
 # needless prompts teach the operator to confirm without reading.
+# Decides: whether the operator is asked.
 is_safe_without_prompt() {
   local role="$1"
   local irreversible kinds
@@ -1567,6 +1568,7 @@ confirm_whole_recovery() {
 }
 
 # Succeeds if the consent covers every effect that the last dry run has found.
+# Decides: whether the operator is asked.
 is_covered_by_consent() {
   local role="$1"
   local effects effect pattern
@@ -2264,6 +2266,15 @@ jq_print_next_step() {
   jq '
     # Chooses the next step from the state document, both for a real run and for --status. Start with the table at the end.
     # Decides: which script runs next, and where.
+    # What only a recovery on Swarm has.
+
+    # The role of the script that lets a client host enter a new Swarm.
+    def entry_role: "client-swarm";
+    def describe_new_cluster: "forcing a new Swarm cluster";
+    # The effects that only a new machine in a Swarm has.
+    def join_effects($recovery_host): "joins-swarm:\($recovery_host)";
+    # The subject of the effects on the orchestrator itself.
+    def orchestrator_subject: "Swarm";
     # Says which of the recovery'\''s scripts have work to do, according to the state document.
 
     # These are about a script.
@@ -2308,7 +2319,7 @@ jq_print_next_step() {
         def is_needed: .role as $role
           | (.is_planned and ($role == "reattach" or $options["--quorum-intact"] == null)) as $is_planned
           | if is_phase then $state | may_need_quorum_restored else $hosts[.target]
-            | if $role | IN("reattach", "client-restart", "client-swarm") then returns_with_disk($is_planned)
+            | if $role | IN("reattach", "client-restart", entry_role) then returns_with_disk($is_planned)
               elif $role == "remove" then must_be_removed($is_planned)
               elif $role | IN("join", "client-clear", "client-join") then joins_as_new_host($is_planned)
               elif $role == "re-add" then $state.databases.lack_instances != "no"
@@ -2318,7 +2329,7 @@ jq_print_next_step() {
         def is_unverified: $state | (.incident.is_verified | not) or .databases.unrestored != [];
         def is_pending: .role as $role | is_phase or ($hosts[.target]
           | if $role == "remove" then (is_removed | not) and (.decision != null or is_replacement or (is_member | not))
-            elif $role == "client-swarm" then $state.run.has_applied and (is_member | not) # it is down until it is started
+            elif $role | IN(entry_role) then $state.run.has_applied and (is_member | not) # it is down until it is started
             elif $role == "client-clear" then is_member or .is_cleared | not
             elif $role == "re-add" then $state.databases.lack_instances == "yes"
             elif $role == "clients" then is_unverified
@@ -2351,7 +2362,7 @@ jq_print_next_step() {
       | def is_here: .host == $state.host;
 
         # Hosts return in any order, so another host'\''s script may be pending although this run has passed it.
-        def may_be_revisited: $state.cluster.api == "up" and (is_here or is_phase or .role == "client-swarm" | not);
+        def may_be_revisited: $state.cluster.api == "up" and (is_here or is_phase or IN(.role; entry_role) | not);
         # A machine without a login cannot read which hosts the operator has given up, so it sends nobody to a third host.
         def is_out_of_sight: ($state.cluster | .api == "up" and .etcd == "unasked") and (is_here or .host == $state.recovery_host | not);
         def is_due: .is_needed and (.index >= $run.position or may_be_revisited) and (is_out_of_sight | not);
@@ -2405,7 +2416,7 @@ jq_print_next_step() {
 
       # ---- The conditions of the other actions.
         def is_waiting_for_voters: $state | .cluster.absent_voters != [] and .machine.credentials == "intact"
-          and (.machine.needs_forced_swarm or $run.has_requests or $options["--reattach"] or any(.hosts[]; .decision) | not);
+          and (.machine.needs_new_cluster or $run.has_requests or $options["--reattach"] or any(.hosts[]; .decision) | not);
         def has_nothing_to_show: $is_status and ($state | is_healthy_without_recovery)
           and ($run.has_requests or $options["--from"] | not);
         def can_set_up: $this_host.lacks_timers and ($run.has_tried_set_up | not);
@@ -2446,7 +2457,7 @@ jq_print_next_step() {
           | run("join")
           | choose("set-up"; can_set_up and ($is_recovery_host | not))
         | stage("clients")
-          | run("client-swarm", "client-clear", "client-join", "clients")
+          | run(entry_role, "client-clear", "client-join", "clients")
           | hand_over(next_client_replacement)
           | hand_over(quarantined_client)
         | stage("databases") # a real run retries the databases first, which --status does not
@@ -2482,6 +2493,34 @@ jq_print_next_step() {
     | [.action, ([.script | values | .path, .role, .host, .target] | join(" ")), .script.is_pending,
       .position, .is_blocked, (.skipped | join(" ")), .left]
     | map(tostring) | join(";")' "$@"
+}
+
+# ==== 6. Quorum =======================================================================================================
+
+# == fencing.sh
+# Has the operator confirm that the lost servers are off. To a probe, a network partition looks the same as a power cut.
+
+# Asks the operator to confirm that each given server is off, by typing the server's name. Exits if the operator
+# declines. Servers that share a zone are confirmed together, by typing the zone's name.
+# Decides: whether a server counts as off.
+confirm_fencing() {
+  local servers="$1" retry="$2"
+  local groups group name host machines verb pronoun question
+  local -a questions
+  warn 'if the unreachable servers are running behind a network partition, a recovery causes split brain'
+  groups=$(group_hosts_by_zone "${servers}")
+  mapfile -t questions <<<"${groups}"
+  for group in "${questions[@]}"; do
+    name="${group%% *}" machines='' verb='Is' pronoun='it'
+    for host in ${group#* }; do
+      if [[ -n "${machines}" ]]; then machines+=' and ' verb='Are' pronoun='them'; fi
+      machines+="${host}${FORMER_ADDRESS_OF["${host}"]:+" at its former address, ${FORMER_ADDRESS_OF["${host}"]},"}"
+    done
+    question="${verb} ${machines} powered off or isolated, with nobody else recovering ${pronoun}? To confirm, type ${name}:"
+    if ! ask_to_confirm "${name}" "${question}"$'\n'; then
+      die 78 "${name} is not confirmed as fenced" "power ${pronoun} off or isolate ${pronoun}, then ${retry}"
+    fi
+  done
 }
 
 # ==== 21. The restore plan ============================================================================================
@@ -3075,14 +3114,14 @@ notify_heartbeat() {
 # Prints a line of JSON: an object with a string for each argument, which has the form NAME=VALUE. The JSON is built by
 # hand, because starting jq would take longer than writing that line to disk.
 format_json_object() {
-  local field value members=''
+  local field value pairs=''
   for field in "$@"; do
     value="${field#*=}"
     value="${value//\\/\\\\}"
     value="${value//\"/\\\"}"
-    members+=",\"${field%%=*}\":\"${value//[[:cntrl:]]/ }\""
+    pairs+=",\"${field%%=*}\":\"${value//[[:cntrl:]]/ }\""
   done
-  printf '{%s}\n' "${members#,}"
+  printf '{%s}\n' "${pairs#,}"
 }
 
 # == lists.sh
@@ -4868,31 +4907,6 @@ load_steps_of_earlier_release() {
 
 # ==== 6. Quorum =======================================================================================================
 
-# == fencing.sh
-# Has the operator confirm that the lost servers are off. To a probe, a network partition looks the same as a power cut.
-
-# Asks the operator to confirm that each given server is off, by typing the server's name. Exits if the operator
-# declines. Servers that share a zone are confirmed together, by typing the zone's name.
-confirm_fencing() {
-  local servers="$1" retry="$2"
-  local groups group name host machines verb pronoun question
-  local -a questions
-  warn 'if the unreachable servers are running behind a network partition, a recovery causes split brain'
-  groups=$(group_hosts_by_zone "${servers}")
-  mapfile -t questions <<<"${groups}"
-  for group in "${questions[@]}"; do
-    name="${group%% *}" machines='' verb='Is' pronoun='it'
-    for host in ${group#* }; do
-      if [[ -n "${machines}" ]]; then machines+=' and ' verb='Are' pronoun='them'; fi
-      machines+="${host}${FORMER_ADDRESS_OF["${host}"]:+" at its former address, ${FORMER_ADDRESS_OF["${host}"]},"}"
-    done
-    question="${verb} ${machines} powered off or isolated, with nobody else recovering ${pronoun}? To confirm, type ${name}:"
-    if ! ask_to_confirm "${name}" "${question}"$'\n'; then
-      die 78 "${name} is not confirmed as fenced" "power ${pronoun} off or isolate ${pronoun}, then ${retry}"
-    fi
-  done
-}
-
 # == old-cluster.sh
 # The old cluster can run without this host: behind a network partition, or when its servers boot again. Patroni may
 # then promote a replica there, and this host's etcd data would not show that promotion.
@@ -5718,7 +5732,7 @@ jq_build_state() {
           $credentials,
           is_join_unfinished: ($is_join_unfinished == "yes"),
           finished_phases: ($finished_phases | words),
-          needs_forced_swarm: ($needs_forced_swarm == "yes")},
+          needs_new_cluster: ($needs_new_cluster == "yes")},
         hosts: $all_hosts,
         $nodes,
         databases: {
@@ -5811,6 +5825,15 @@ jq_conclude() {
 # knows of no recovery. $saved has the saved decisions, as HOST=ACTION, and $phases counts the recorded phases.
 jq_describe_progress() {
   jq '
+    # What only a recovery on Swarm has.
+
+    # The role of the script that lets a client host enter a new Swarm.
+    def entry_role: "client-swarm";
+    def describe_new_cluster: "forcing a new Swarm cluster";
+    # The effects that only a new machine in a Swarm has.
+    def join_effects($recovery_host): "joins-swarm:\($recovery_host)";
+    # The subject of the effects on the orchestrator itself.
+    def orchestrator_subject: "Swarm";
     # Says which of the recovery'\''s scripts have work to do, according to the state document.
 
     # These are about a script.
@@ -5855,7 +5878,7 @@ jq_describe_progress() {
         def is_needed: .role as $role
           | (.is_planned and ($role == "reattach" or $options["--quorum-intact"] == null)) as $is_planned
           | if is_phase then $state | may_need_quorum_restored else $hosts[.target]
-            | if $role | IN("reattach", "client-restart", "client-swarm") then returns_with_disk($is_planned)
+            | if $role | IN("reattach", "client-restart", entry_role) then returns_with_disk($is_planned)
               elif $role == "remove" then must_be_removed($is_planned)
               elif $role | IN("join", "client-clear", "client-join") then joins_as_new_host($is_planned)
               elif $role == "re-add" then $state.databases.lack_instances != "no"
@@ -5865,7 +5888,7 @@ jq_describe_progress() {
         def is_unverified: $state | (.incident.is_verified | not) or .databases.unrestored != [];
         def is_pending: .role as $role | is_phase or ($hosts[.target]
           | if $role == "remove" then (is_removed | not) and (.decision != null or is_replacement or (is_member | not))
-            elif $role == "client-swarm" then $state.run.has_applied and (is_member | not) # it is down until it is started
+            elif $role | IN(entry_role) then $state.run.has_applied and (is_member | not) # it is down until it is started
             elif $role == "client-clear" then is_member or .is_cleared | not
             elif $role == "re-add" then $state.databases.lack_instances == "yes"
             elif $role == "clients" then is_unverified
@@ -5882,7 +5905,7 @@ jq_describe_progress() {
     . as $state | assess_scripts as $scripts
     | def has_work($role; $target): any($scripts[]; .role == $role and .target == $target and .is_needed and .is_pending);
       def is_pending($role): any($scripts[]; .role == $role and .is_pending);
-      def forced_swarm: select(.machine.needs_forced_swarm) | "forcing a new Swarm cluster";
+      def pending_new_cluster: select(.machine.needs_new_cluster) | describe_new_cluster;
 
       def list_finished_tasks:
         "etcd has quorum with \(.cluster.voters | join(", "))",
@@ -5890,7 +5913,7 @@ jq_describe_progress() {
         (select(.incident.is_verified) | "the cluster is verified");
 
       def list_unfinished_tasks:
-        forced_swarm,
+        pending_new_cluster,
         (.hosts[] | select(is_registered)
           | if IN("\(.id)=\(.decision)"; $saved / " " | .[]) then "removing \(.id), which must stay off (confirmed: \(.decision))"
             elif has_work("remove"; .id) then "removing \(.id)"
@@ -5906,7 +5929,7 @@ jq_describe_progress() {
       if .host == .recovery_host and may_need_quorum_restored
         and (IN("start"; $state.machine.finished_phases[]) or is_healthy_without_recovery | not) then
         {finished: [select($phases > 0) | "\($phases) of the 4 phases that restore quorum"],
-          unfinished: [forced_swarm, "restoring quorum, and all later steps"]}
+          unfinished: [pending_new_cluster, "restoring quorum, and all later steps"]}
       elif .incident.id then {finished: [list_finished_tasks], unfinished: [list_unfinished_tasks]}
       else empty end
     | "Done so far: \(.finished | if . == [] then "nothing on \($state.host)" else join("; ") end)",
@@ -5927,6 +5950,15 @@ jq_forecast_recovery() {
     # does the same.
     def natural_key: [[strings | scan("[0-9]+|[^0-9]+") | if test("^[0-9]") then tonumber else . end], .];
     def unique_names: unique_by(natural_key);
+    # What only a recovery on Swarm has.
+
+    # The role of the script that lets a client host enter a new Swarm.
+    def entry_role: "client-swarm";
+    def describe_new_cluster: "forcing a new Swarm cluster";
+    # The effects that only a new machine in a Swarm has.
+    def join_effects($recovery_host): "joins-swarm:\($recovery_host)";
+    # The subject of the effects on the orchestrator itself.
+    def orchestrator_subject: "Swarm";
     # Says which of the recovery'\''s scripts have work to do, according to the state document.
 
     # These are about a script.
@@ -5971,7 +6003,7 @@ jq_forecast_recovery() {
         def is_needed: .role as $role
           | (.is_planned and ($role == "reattach" or $options["--quorum-intact"] == null)) as $is_planned
           | if is_phase then $state | may_need_quorum_restored else $hosts[.target]
-            | if $role | IN("reattach", "client-restart", "client-swarm") then returns_with_disk($is_planned)
+            | if $role | IN("reattach", "client-restart", entry_role) then returns_with_disk($is_planned)
               elif $role == "remove" then must_be_removed($is_planned)
               elif $role | IN("join", "client-clear", "client-join") then joins_as_new_host($is_planned)
               elif $role == "re-add" then $state.databases.lack_instances != "no"
@@ -5981,7 +6013,7 @@ jq_forecast_recovery() {
         def is_unverified: $state | (.incident.is_verified | not) or .databases.unrestored != [];
         def is_pending: .role as $role | is_phase or ($hosts[.target]
           | if $role == "remove" then (is_removed | not) and (.decision != null or is_replacement or (is_member | not))
-            elif $role == "client-swarm" then $state.run.has_applied and (is_member | not) # it is down until it is started
+            elif $role | IN(entry_role) then $state.run.has_applied and (is_member | not) # it is down until it is started
             elif $role == "client-clear" then is_member or .is_cleared | not
             elif $role == "re-add" then $state.databases.lack_instances == "yes"
             elif $role == "clients" then is_unverified
@@ -6022,7 +6054,7 @@ jq_forecast_recovery() {
         ($removals[] | select(can_join | not) | row(.id; "retired"; "must stay off, and is removed for good, without a replacement"; [])),
         ($removals[] | select(can_join) | row(.id; "replaced"; "must stay off, and is removed for good"; [])),
         ($newcomers[] | row(.; "joins"; "joins as a new machine, which takes the place of the old one everywhere";
-          ["\(.) \("cleared", "joins-swarm:\($state.recovery_host)", "replaces-node", "ready-for-copies", "set-up")",
+          ["\(.) \("cleared", join_effects($state.recovery_host), "replaces-node", "ready-for-copies", "set-up")",
             "databases uninterrupted"])),
         ($returning[] | row(.; "rejoins"; "then rejoins with its databases. Its old etcd data is set aside"; ["* keeps-instance:\(.)"])),
         row("hosts"; "restart"; "restart their Control Plane where needed, \(if $restarts_together
@@ -6058,7 +6090,7 @@ jq_forecast_recovery() {
 
       # The restore plan calls a removal a later decision, which it is not on this screen.
       [$reports[] | select(.kind == "effect" and (.effect | IN("server-is-lost", "client-is-lost", "is-lost", "given-up") | not))] as $own
-    | def place: .subject | if . == "etcd" then [0] elif IN($state.hosts[].id) then [1, natural_key] elif IN("hosts", "Swarm") then [2]
+    | def place: .subject | if . == "etcd" then [0] elif IN($state.hosts[].id) then [1, natural_key] elif IN("hosts", orchestrator_subject) then [2]
         elif IN("replicas", "databases") then [4] else [3, natural_key] end;
       # A row that the next script has reported too keeps that wording, so that the table shows it once.
       def keep_wording: . as $row | . + first(($own[] | select(.subject == $row.subject and .effect == $row.effect) | {text}), {});

@@ -26,7 +26,8 @@ examples:
   Another server answers, but its state cannot be read: { servers: { b: { state: unknown } } }
   etcd lists a voting member that is not in the inventory:
     { servers: { a: { voters: [a, b, c, d] } } }
-  A second server of three is stopped, and has intact data: { servers: { b: { state: startable } } }
+  A second server of three runs, and this host's member is only stopped, with intact data:
+    { servers: { a: { state: startable }, b: { state: running } } }
   Two of five servers run, but one of them knows of only three members:
     servers:
       a: { voters: [a, b, c, d, e] }

@@ -34,7 +34,8 @@ usual:
     - { id: c, state: unreachable, marks: [] }
 examples:
   Two of three servers are lost, and the local etcd has kept running: {}
-  The same, and the operator rules out a partition: { options: { --no-partition: "yes" } }
+  The local etcd has kept running, and the operator rules out a partition:
+    { options: { --no-partition: "yes" } }
   The operator rules out a partition, but the other servers were seen with a leader:
     { options: { --no-partition: "yes" }, leaderSeenAt: 100 }
   The operator rules out a partition, but the local etcd has restarted:

@@ -5,14 +5,13 @@ run: |
   . as {$named, $destroyed, $node, $instances, $answers}
   | def input: $node + {instances: [$instances | to_entries[] | {id: .key, host: .key} + .value]};
     def inputs: $answers;
-  RULE | [.outcome, .winner.id]
+  RULE | [.outcome + if .outcome == "promote" and .left_out + .outdated != [] then " without" else "" end, .winner.id]
 outcomePattern: 'outcome\("([\w-]+)"'
 outcomes:
-  promote:
-    [
-      "Promotes `%s`",
-      "It has the commits of every instance that has to be waited for, or the operator has chosen it",
-    ]
+  promote: ["Promotes `%s`", It has all commits of the other instance]
+  promote without:
+    - Promotes `%s`, without any commits that only the other has
+    - The operator has accepted that loss, by giving up the host, choosing the instance or ruling out a partition
   absent: [Waits for the absent instance, It may have acknowledged commits that the other lacks]
   starting: [Waits for the starting instance, It will soon say which commits it has]
   replaying: [Waits for the end of the replay, The instance may have more commits than it reports]
@@ -35,9 +34,10 @@ examples:
   "`a` is down, and the operator gives --promote b": { named: b }
   "`a` is fenced without a partition, and `b` has all the WAL that `a` had reported":
     { node: { fenced: [a] } }
-  The same, but `b` lags: { node: { fenced: [a], position: 200 } }
-  The same, but `b` is on an older timeline: { node: { fenced: [a], timeline: 2 } }
-  The same, but replication is synchronous, and `b` was not a synchronous standby:
+  "`a` is fenced without a partition, but `b` lags": { node: { fenced: [a], position: 200 } }
+  "`a` is fenced without a partition, but `b` is on an older timeline":
+    { node: { fenced: [a], timeline: 2 } }
+  "`a` is fenced without a partition, but `b` was not among its synchronous standbys":
     { node: { fenced: [a], synchronous: [a] } }
   Both run, and `a` has all commits of `b`:
     answers: { a: { state: { timeline: 1, position: 200 }, "contains:b": true } }
@@ -45,7 +45,7 @@ examples:
     answers: { a: { state: { timeline: 1, position: 200 } }, b: { "contains:a": true } }
   Both run, and each has commits that the other lacks:
     answers: { a: { state: { timeline: 2, position: 200 } } }
-  The same, and the operator gives --promote b:
+  Each has commits that the other lacks, and the operator gives --promote b:
     { named: b, answers: { a: { state: { timeline: 2, position: 200 } } } }
   "`a` is starting": { instances: { a: { is_registered: true } } }
   "`a` is still replaying its WAL":

@@ -51,7 +51,7 @@ examples:
       }
   The operator gives --rebuild for n2:
     { removal: { rebuilt: n2, actions: [], request: { spec: { database_name: app, nodes: [] } } } }
-  The same, but `c` is down:
+  The operator gives --rebuild for n2, but `c` is down:
     {
       candidates: [a],
       removal: { rebuilt: n2, actions: [], request: { spec: { database_name: app, nodes: [] } } },

@@ -21,11 +21,10 @@ add_database_nodes() {
 # Prints the result of read_etcd_database_state on a server, or fails without a message.
 read_records_from_server() (
   local server="$1"
-  local row id client_url
+  local row id client_url endpoint="${ETCDCTL_ENDPOINTS:-}"
   for row in "${ENDPOINTS[@]}"; do
     read -r id _ _ _ _ client_url _ <<<"${row}"
-    if [[ "${id}" == "${server}" ]]; then ETCDCTL_ENDPOINTS="${client_url}"; fi
+    if [[ "${id}" == "${server}" ]]; then endpoint="${client_url}"; fi
   done
-  export ETCDCTL_ENDPOINTS
-  read_etcd_database_state 2>/dev/null 3>&2
+  ETCDCTL_ENDPOINTS="${endpoint}" read_etcd_database_state 2>/dev/null 3>&2
 )

@@ -62,7 +62,9 @@ test('a host that seems to have its disk stays until every database has dropped 
   expect(cluster.changes).toEqual([]);
 });
 
-test('a database that was left behind drops the lost host later, even without a replacement', async () => {
+test('a database that was left behind drops the lost host later, even without a replacement', {
+  tags: ['exhaustive'],
+}, async () => {
   const { cluster, run } = await leaveDatabaseBehind();
   expect(readRecord(cluster).lost_hosts).toEqual(['host-2']);
   expect(cluster.commands.join()).toContain(`user delete instance-${lostInstance}`);
@@ -73,7 +75,9 @@ test('a database that was left behind drops the lost host later, even without a 
   expect(readRecord(cluster).lost_hosts).toBeUndefined();
 });
 
-test('a removal that has failed after it deleted the lost instance is sent again', async () => {
+test('a removal that has failed after it deleted the lost instance is sent again', {
+  tags: ['exhaustive'],
+}, async () => {
   const { cluster, run } = await leaveDatabaseBehind();
   cluster.database.spec.nodes.splice(1, 1);
   cluster.database.instances.splice(1, 1);
@@ -82,7 +86,9 @@ test('a removal that has failed after it deleted the lost instance is sent again
   expect(cluster.changes).toEqual([removal, update]);
 });
 
-test('the lost instance is dropped before the replacement gets it, unless somebody has created it again', async () => {
+test('the lost instance is dropped before the replacement gets it, unless somebody has created it again', {
+  tags: ['exhaustive'],
+}, async () => {
   const { cluster, run, joinReplacement, instance } = await leaveDatabaseBehind();
   joinReplacement();
   expectExit(await run('re-add', '--all'), 3, /dropping n2.*Add host-2 to database db1/su);
@@ -96,7 +102,9 @@ test('the lost instance is dropped before the replacement gets it, unless somebo
   expect(readRecord(cluster).lost_hosts).toBeUndefined();
 });
 
-test('an update that has failed before in the same way names its cause and a way forward', async () => {
+test('an update that has failed before in the same way names its cause and a way forward', {
+  tags: ['exhaustive'],
+}, async () => {
   const { cluster, remove } = await loseHost2();
   const failure = { type: 'update', status: 'failed', error: 'no repository at 10:41' };
   cluster.tasks = [{ ...failure, task_id: 'a' }];
@@ -137,7 +145,9 @@ test('a replica that was stopped on purpose runs only for the update, and a prim
   ]);
 });
 
-test('a replica that was started for an update is stopped again if the API rejects that update', async () => {
+test('a replica that was started for an update is stopped again if the API rejects that update', {
+  tags: ['exhaustive'],
+}, async () => {
   const { cluster, remove } = await loseHost2();
   const { instances, spec } = cluster.database;
   const primary = instances.at(-1) ?? expect.fail();
@@ -160,6 +170,7 @@ test.for([
   ['after', '01b00000-0000', ['plan-recovery/repairs/db1/db1-n2-b-stopped']],
 ] as const)(
   'a stopped replica that was started %s the loss of its primary',
+  { tags: ['exhaustive'] },
   async ([, startId, warnings]) => {
     const { cluster, remove } = await loseHost2();
     const { instances, spec } = cluster.database;

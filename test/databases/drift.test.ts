@@ -4,7 +4,9 @@ import { expect, test } from 'vitest';
 import { type Database, readRecording } from './cluster.ts';
 import { expectExit, startHost } from './host.ts';
 
-test('reports a created and a deleted database with their remedies, and changes nothing', async () => {
+test('reports a created and a deleted database with their remedies, and changes nothing', {
+  tags: ['exhaustive'],
+}, async () => {
   const { cluster, call } = await startHost();
   const [, deleted] = readRecording<{ databases: Database[] }>('old-snapshot-list').databases;
   cluster.database = { ...readRecording('healthy-with-replicas'), ...deleted };

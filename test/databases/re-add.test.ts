@@ -38,7 +38,9 @@ async function replaceHost2(
   return { ...host, reAdd: (...args: string[]) => host.run('re-add-host-2', '--apply', ...args) };
 }
 
-test('adds the node and its service to the current spec, from the most complete survivor', async () => {
+test('adds the node and its service to the current spec, from the most complete survivor', {
+  tags: ['exhaustive'],
+}, async () => {
   const { cluster, reAdd, useInstalledJq } = await replaceHost2();
   useInstalledJq();
   Object.assign(cluster.database.spec, {
@@ -140,7 +142,9 @@ test('a slow copy is waited for, and a failed opening is repeated without anothe
   expect(cluster.bodies[2]?.spec.nodes).toHaveLength(3);
 });
 
-test('a node keeps its port, gets another repository path, and is backed up before it has a replica', async () => {
+test('a node keeps its port, gets another repository path, and is backed up before it has a replica', {
+  tags: ['exhaustive'],
+}, async () => {
   const { cluster, run } = await startHost();
   const { hosts, database } = cluster;
   const custom_options = { 'repo1-path': '/n2-rebuilt-20260101-000000-1/', bundle: 'y' };
@@ -173,14 +177,16 @@ test('a node keeps its port, gets another repository path, and is backed up befo
   });
 });
 
-test('sends no update while a node is held', async () => {
+test('sends no update while a node is held', { tags: ['exhaustive'] }, async () => {
   const { cluster, reAdd } = await replaceHost2();
   cluster.etcd.set('/patroni/db1:n1/leader', 'plan-recovery-hold');
   expectExit(await reAdd('--writes-paused'), 75, 'no primary on n1, because promotions are held');
   expect(cluster.changes).toEqual([]);
 });
 
-test("restores the node's secrets and its place among a service's targets", async () => {
+test("restores the node's secrets and its place among a service's targets", {
+  tags: ['exhaustive'],
+}, async () => {
   const database: Database = readRecording('healthy-three-nodes');
   const backup = { backup_config: { repositories: [{ s3_key_secret: 'secret-7' }] } };
   Object.assign(database.spec.nodes[1] ?? {}, backup);
@@ -195,7 +201,7 @@ test("restores the node's secrets and its place among a service's targets", asyn
   });
 });
 
-test('a replica needs no pause', async () => {
+test('a replica needs no pause', { tags: ['exhaustive'] }, async () => {
   const database = readRecording('healthy-with-replicas');
   const { cluster, reAdd } = await replaceHost2(database);
   cluster.etcd.set('/resource_state/db2', describeResources(database));
@@ -214,7 +220,9 @@ test('never guesses the source node', async () => {
   );
 });
 
-test('after a failed update, the half-added node is taken out and copied again', async () => {
+test('after a failed update, the half-added node is taken out and copied again', {
+  tags: ['exhaustive'],
+}, async () => {
   const { cluster, reAdd } = await replaceHost2();
   cluster.task = { status: 'failed' };
   expectExit(await reAdd('--writes-paused'), 1);
@@ -229,7 +237,9 @@ test('after a failed update, the half-added node is taken out and copied again',
   expect(cluster.bodies[3]).toEqual(cluster.bodies[0]);
 });
 
-test('a node that somebody has repaired after a failed update is not taken out', async () => {
+test('a node that somebody has repaired after a failed update is not taken out', {
+  tags: ['exhaustive'],
+}, async () => {
   const { cluster, reAdd } = await replaceHost2();
   cluster.task = { status: 'failed' };
   expectExit(await reAdd('--writes-paused'), 1);
@@ -298,7 +308,9 @@ test('after a timeout, the next run waits for the same update', {
   expect(cluster.changes).toEqual([update]);
 });
 
-test('a copy is waited for while it grows, and reported when it stalls', async () => {
+test('a copy is waited for while it grows, and reported when it stalls', {
+  tags: ['exhaustive'],
+}, async () => {
   const { cluster, call, read } = await startHost();
   const record = {
     created_at: cluster.database.created_at,
@@ -424,7 +436,9 @@ test.each(['peer_catchup', 'replication_slot_advance_from_cts'])(
   },
 );
 
-test('refreshes Patroni for a member that joined after the last update', async () => {
+test('refreshes Patroni for a member that joined after the last update', {
+  tags: ['exhaustive'],
+}, async () => {
   const { cluster, run, call } = await replaceHost2();
   cluster.database.instances = cluster.database.instances.filter(
     ({ host_id }) => host_id !== 'host-2',
@@ -453,6 +467,7 @@ function storePatroniConfig({ etcd }: Cluster, type: string) {
 
 test.each(['swarm.patroni_config', 'systemd.patroni_config'])(
   'has %s rewritten without a change of the etcd passwords',
+  { tags: ['exhaustive'] },
   async (type) => {
     const { cluster, reAdd, useInstalledJq } = await replaceHost2();
     if (type === 'systemd.patroni_config') useInstalledJq(); // once, because it is slow
@@ -490,7 +505,7 @@ test.each([
   expect(cluster.changes).toEqual([request]);
 });
 
-test('leaves a newer database with the same id alone', async () => {
+test('leaves a newer database with the same id alone', { tags: ['exhaustive'] }, async () => {
   const { cluster, reAdd } = await replaceHost2();
   cluster.database.created_at = '2030-01-01T00:00:00Z';
   expectExit(await reAdd(), 0, 'Already done');
@@ -502,7 +517,9 @@ test('refuses a host that has not joined', async () => {
   expectExit(await run('re-add-host-3'), 78, 'host-3 has not joined');
 });
 
-test('rebuilds the node of the recovery host only if its data is gone', async () => {
+test('rebuilds the node of the recovery host only if its data is gone', {
+  tags: ['exhaustive'],
+}, async () => {
   const { cluster, run, loseInstanceData, recordStep } = await startHost();
   cluster.samples = [readRecording('healthy-three-nodes')];
   cluster.progress = { n2: { n1: 5 }, n3: { n1: 5 } };
@@ -528,7 +545,9 @@ test.each(['db', 'db1,db'])('--database %s names a database that does not exist'
   expectExit(await reAdd('--writes-paused', '--database', ids), 64, /there is no database db$/mu);
 });
 
-test('adds nothing while the host, or another host of the database, is down', async () => {
+test('adds nothing while the host, or another host of the database, is down', {
+  tags: ['exhaustive'],
+}, async () => {
   const { cluster, reAdd } = await replaceHost2();
   setHostState(cluster, 'host-3', 'unreachable');
   expectExit(await reAdd('--writes-paused'), 78, 'db1 is also on host-3, which is not healthy');
@@ -537,7 +556,9 @@ test('adds nothing while the host, or another host of the database, is down', as
   expect(cluster.changes).toEqual([]);
 });
 
-test('does not rebuild the recovery host from survivors that still differ, or from unreadable state', async () => {
+test('does not rebuild the recovery host from survivors that still differ, or from unreadable state', {
+  tags: ['exhaustive'],
+}, async () => {
   const { cluster, run, loseInstanceData } = await startHost();
   const rebuild = () => run('re-add-host-1', '--apply', '--data-lost', 'db1', '--writes-paused');
   loseInstanceData();
@@ -592,7 +613,9 @@ test("an instance's address is read from etcd once, and again after an update", 
   expect(cluster.commands.filter((command) => command.endsWith('txn -w json'))).toHaveLength(4);
 });
 
-test('a copy that has failed is cancelled at once, with its cause, and the same command starts over', async () => {
+test('a copy that has failed is cancelled at once, with its cause, and the same command starts over', {
+  tags: ['exhaustive'],
+}, async () => {
   const { cluster, reAdd } = await replaceHost2();
   const { instances } = cluster.database;
   // The Control Plane records a new instance only when its update ends.
@@ -626,7 +649,9 @@ test('a copy that has failed is cancelled at once, with its cause, and the same 
   expectExit(await reAdd(), 0, 'Delete what the failed attempt has added', 'Opening db1:n2');
 });
 
-test('a copy that an earlier release has begun on old data is cancelled, and made again on a cleared host', async () => {
+test('a copy that an earlier release has begun on old data is cancelled, and made again on a cleared host', {
+  tags: ['exhaustive'],
+}, async () => {
   const { cluster, reAdd } = await replaceHost2();
   cluster.task = { status: 'running' };
   expectExit(await reAdd(), 75, 'timed out');
@@ -647,7 +672,9 @@ test('a copy that an earlier release has begun on old data is cancelled, and mad
   expectExit(await reAdd(), 0, 'Opening db1:n2');
 });
 
-test('a replacement that lacks the version of the database is told which to install', async () => {
+test('a replacement that lacks the version of the database is told which to install', {
+  tags: ['exhaustive'],
+}, async () => {
   const { cluster, reAdd } = await replaceHost2();
   Object.assign(cluster.database.spec, { postgres_version: '18.4', spock_version: '5' });
   cluster.hosts = cluster.hosts.map((host) => ({
@@ -660,7 +687,9 @@ test('a replacement that lacks the version of the database is told which to inst
   expect(cluster.changes).toEqual([]);
 });
 
-test('a node that hba_file would leave open to clients is added only with --writes-paused', async () => {
+test('a node that hba_file would leave open to clients is added only with --writes-paused', {
+  tags: ['exhaustive'],
+}, async () => {
   const { cluster, reAdd } = await replaceHost2();
   cluster.database.spec.postgresql_conf = { hba_file: '/etc/own_hba.conf' };
   expectExit(await reAdd(), 78, 'a new node cannot be closed to clients');
@@ -668,7 +697,9 @@ test('a node that hba_file would leave open to clients is added only with --writ
   expectExit(await reAdd('--writes-paused'), 0);
 });
 
-test('a database whose name allows only one addition waits until all of its hosts have joined', async () => {
+test('a database whose name allows only one addition waits until all of its hosts have joined', {
+  tags: ['exhaustive'],
+}, async () => {
   const { cluster, run } = await startHost();
   const { hosts, members } = cluster;
   cluster.database.spec.database_name = 'my-app';
@@ -681,7 +712,9 @@ test('a database whose name allows only one addition waits until all of its host
   expectExit(await run('re-add-host-2', '--all'), 3, 'node n2, copied from n1', 'node n3, copied');
 });
 
-test('a closed node that has to keep its port is named, with the clients that still reach it', async () => {
+test('a closed node that has to keep its port is named, with the clients that still reach it', {
+  tags: ['exhaustive'],
+}, async () => {
   const database = readRecording('healthy-three-nodes');
   database.spec.port = 5432;
   Object.assign(database.spec.nodes[1] ?? {}, { port: 5433 });
@@ -694,7 +727,9 @@ test('a closed node that has to keep its port is named, with the clients that st
   expectExit(await run('re-add-host-2'), 3, /db1:n2 keeps its port.*own host/u);
 });
 
-test('a spec that somebody changes while a node is verified is not overwritten by the opening', async () => {
+test('a spec that somebody changes while a node is verified is not overwritten by the opening', {
+  tags: ['exhaustive'],
+}, async () => {
   const { cluster, reAdd } = await replaceHost2();
   cluster.onRequest = () => {
     if (cluster.commands.some((command) => command.includes('sync_event')))
@@ -711,7 +746,9 @@ test('--rebuild drops no node whose host this script would not add again', async
   expect(cluster.changes).toEqual([]);
 });
 
-test('a node stays closed until its source replicates every column again', async () => {
+test('a node stays closed until its source replicates every column again', {
+  tags: ['exhaustive'],
+}, async () => {
   const { cluster, reAdd } = await replaceHost2();
   cluster.onRequest = (request) => {
     if (request === update) cluster.failingCommand = 'plan.sources';

@@ -55,7 +55,9 @@ test.each([
   expect(cluster.changes).toEqual(changes);
 });
 
-test('a spec that has changed since it was read is not overwritten', async () => {
+test('a spec that has changed since it was read is not overwritten', {
+  tags: ['exhaustive'],
+}, async () => {
   const { cluster, remove } = await loseHost2();
   addDatabase(cluster);
   cluster.onRequest = (request) => {
@@ -67,7 +69,7 @@ test('a spec that has changed since it was read is not overwritten', async () =>
   expect(cluster.changes).toEqual([update.replace('db1', 'db2'), removal]);
 });
 
-test('databases are updated at the same time', async () => {
+test('databases are updated at the same time', { tags: ['exhaustive'] }, async () => {
   const { cluster, remove } = await loseHost2();
   addDatabase(cluster);
   // Neither task finishes until both have started.
@@ -80,7 +82,9 @@ test('databases are updated at the same time', async () => {
   expectExit(await remove(), 0);
 });
 
-test("a database that waits for a promotion holds up neither another nor the host's removal", async () => {
+test("a database that waits for a promotion holds up neither another nor the host's removal", {
+  tags: ['exhaustive'],
+}, async () => {
   const { cluster, remove } = await loseHost2();
   const { instances } = addDatabase(cluster, readRecording('healthy-with-replicas'));
   for (const instance of instances) instance.postgres = { role: 'replica' };
@@ -88,7 +92,9 @@ test("a database that waits for a promotion holds up neither another nor the hos
   expect(cluster.changes).toEqual([update, removal]);
 });
 
-test('--cancel-task cancels the stuck task, and its rerun waits for the same update', async () => {
+test('--cancel-task cancels the stuck task, and its rerun waits for the same update', {
+  tags: ['exhaustive'],
+}, async () => {
   const { cluster, remove } = await loseHost2();
   const requests: string[] = [];
   cluster.onRequest = (request) => void requests.push(request);
@@ -105,7 +111,7 @@ test('--cancel-task cancels the stuck task, and its rerun waits for the same upd
   ]);
 });
 
-test('an update whose response was lost is not sent again', async () => {
+test('an update whose response was lost is not sent again', { tags: ['exhaustive'] }, async () => {
   const { cluster, remove } = await loseHost2();
   cluster.overrides.set(update, [0, '']);
   expectExit(await remove(), 75, 'no response');
@@ -115,7 +121,9 @@ test('an update whose response was lost is not sent again', async () => {
   expect(cluster.changes).toEqual([update, removal]);
 });
 
-test('the host stays until its instances have lost their etcd logins', async () => {
+test('the host stays until its instances have lost their etcd logins', {
+  tags: ['exhaustive'],
+}, async () => {
   const { cluster, remove } = await loseHost2();
   cluster.failingCommand = ' user ';
   expectExit(await remove(), 75, 'could not delete the etcd user');
@@ -128,7 +136,9 @@ test('the host stays until its instances have lost their etcd logins', async () 
   ]);
 });
 
-test('a saved spec holds no secret that the API has returned', async () => {
+test('a saved spec holds no secret that the API has returned', {
+  tags: ['exhaustive'],
+}, async () => {
   const { cluster, run, read } = await startHost();
   const custom_options = { 'cipher-type': 'aes-256-cbc', 'cipher-pass': 'secret-1' };
   Object.assign(cluster.database.spec, {

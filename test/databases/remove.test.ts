@@ -19,7 +19,9 @@ async function loseHost2(orchestrator?: 'systemd') {
   return { ...host, remove: (...args: string[]) => host.run('remove-host-2', '--apply', ...args) };
 }
 
-test('updates the database with everything that GET hides, then removes the host', async () => {
+test('updates the database with everything that GET hides, then removes the host', {
+  tags: ['exhaustive'],
+}, async () => {
   const { cluster, run, remove, read, port } = await loseHost2();
   cluster.database.spec = shownSpec;
   cluster.etcd.set('/database_specs/db1', JSON.stringify(storedSpec));
@@ -57,7 +59,9 @@ test('updates the database with everything that GET hides, then removes the host
   expectExit(await remove(), 0, 'Already done');
 });
 
-test('removes a host a second time after it joined and was lost again', async () => {
+test('removes a host a second time after it joined and was lost again', {
+  tags: ['exhaustive'],
+}, async () => {
   const { cluster, remove } = await loseHost2();
   const { hosts } = cluster;
   expectExit(await remove(), 0);
@@ -114,7 +118,9 @@ test('--also leaves a host that is up in its databases', async () => {
   expect(cluster.changes).toEqual([update, removal]);
 });
 
-test('a new recovery host leaves in the same update, and no other does', async () => {
+test('a new recovery host leaves in the same update, and no other does', {
+  tags: ['exhaustive'],
+}, async () => {
   const { cluster, remove, loseInstanceData, recordStep } = await loseHost2();
   loseInstanceData();
   expectExit(await remove('--data-lost', 'db11'), 75, 'add --data-lost db1');
@@ -201,7 +207,7 @@ test.each([undefined, 'systemd'] as const)(
   },
 );
 
-test('a service from Control Plane 0.7 needs --connect-as', async () => {
+test('a service from Control Plane 0.7 needs --connect-as', { tags: ['exhaustive'] }, async () => {
   const { cluster, remove } = await loseHost2();
   cluster.database.spec = { ...shownSpec, services: [{ host_ids: ['host-1'], connect_as: '' }] };
   expectExit(await remove(), 75, 'add --connect-as USER: admin or reader');
@@ -219,7 +225,9 @@ test('Control Plane 0.6 only removes a host without databases', async () => {
   expect(cluster.changes).toEqual([removal]);
 });
 
-test('the retry of a failed update keeps the record of its node', async () => {
+test('the retry of a failed update keeps the record of its node', {
+  tags: ['exhaustive'],
+}, async () => {
   const { cluster, remove } = await loseHost2();
   cluster.task = readRecording<{ status: string }>('task-update-without-primary');
   expectExit(await remove(), 1, 'has no primary');
@@ -236,7 +244,9 @@ test('an update that returns 404 has not succeeded', async () => {
   expect(cluster.changes).toEqual([update, removal]);
 });
 
-test('--cancel-task unblocks a stuck database, also under etcd_key_root', async () => {
+test('--cancel-task unblocks a stuck database, also under etcd_key_root', {
+  tags: ['exhaustive'],
+}, async () => {
   const { cluster, remove } = await loseHost2();
   cluster.keyRoot = '/acme';
   cluster.database.spec = shownSpec;
@@ -281,7 +291,9 @@ test.each([
   expect(cluster.changes).toEqual([removal]);
 });
 
-test('a decision is checked, and passed on to the repair script', async () => {
+test('a decision is checked, and passed on to the repair script', {
+  tags: ['exhaustive'],
+}, async () => {
   const { cluster, run, remove } = await loseHost2();
   cluster.progress.n3 = { n2: 1000 };
   cluster.plans = [heldPlan];
@@ -299,7 +311,9 @@ test('a decision is checked, and passed on to the repair script', async () => {
   expect(cluster.commands.join()).toMatch(/"source":"n3".*"approved":\["0a1b2c3d"\]/u);
 });
 
-test('an accepted difference is counted and left alone, and verification repeats it', async () => {
+test('an accepted difference is counted and left alone, and verification repeats it', {
+  tags: ['exhaustive'],
+}, async () => {
   const { cluster, run, remove, call } = await loseHost2();
   cluster.progress.n3 = { n2: 1000 };
   cluster.plans = [heldPlan, heldPlan];
@@ -317,7 +331,9 @@ test('an accepted difference is counted and left alone, and verification repeats
   expect(cluster.commands.join()).not.toContain('pg_temp.change_nodes');
 });
 
-test('drops nothing while the registry that an update or a rebuild needs is silent', async () => {
+test('drops nothing while the registry that an update or a rebuild needs is silent', {
+  tags: ['exhaustive'],
+}, async () => {
   const { cluster, remove } = await loseHost2();
   storeCertificates(cluster);
   cluster.registryStatus = 500;
@@ -343,6 +359,7 @@ test('drops nothing while the registry that an update or a rebuild needs is sile
 
 test.each([undefined, 'systemd'] as const)(
   '--rebuild dumps a survivor, and drops it with the lost node (%s)',
+  { tags: ['exhaustive'] },
   async (orchestrator) => {
     const { cluster, run, remove, read, write } = await loseHost2(orchestrator);
     storeCertificates(cluster);
@@ -380,7 +397,9 @@ test.each([undefined, 'systemd'] as const)(
   },
 );
 
-test('survivors that have applied the same last commit are equal, whatever their positions', async () => {
+test('survivors that have applied the same last commit are equal, whatever their positions', {
+  tags: ['exhaustive'],
+}, async () => {
   const { cluster, run } = await loseHost2();
   cluster.progress.n3 = { n2: 1324 };
   cluster.lastApplied = { n1: '1798259815.666905', n3: '1798259815.666906' };
@@ -442,7 +461,9 @@ test('without a local instance, one service runs all queries, and is removed at 
   expect(cluster.commands.at(-1)).toMatch(/^docker service rm plan-recovery-query-/u);
 });
 
-test('without the image either, each query gets a service beside its instance', async () => {
+test('without the image either, each query gets a service beside its instance', {
+  tags: ['exhaustive'],
+}, async () => {
   const { cluster, run } = await loseHost2();
   cluster.failingCommand = 'image inspect';
   cluster.progress.n3 = { n2: 1000 };
@@ -528,7 +549,9 @@ test('a host that the API still lists has not been removed', async () => {
   expectExit(await remove(), 75, 'waiting for host-2 to leave the host list');
 });
 
-test('a name that the Control Plane cannot put into a slot is refused, unless one node survives', async () => {
+test('a name that the Control Plane cannot put into a slot is refused, unless one node survives', {
+  tags: ['exhaustive'],
+}, async () => {
   const { cluster, run, write } = await loseHost2();
   cluster.database.spec.database_name = 'my-app';
   expectExit(await run('remove-host-2'), 3, 'with the name my-app', '--rebuild db1=NODE', left);

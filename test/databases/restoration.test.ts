@@ -115,7 +115,9 @@ test('restores the node that has backups, and copies the others from it', async 
   expectExit(await reAdd(), 0, 'Already done');
 });
 
-test('--source-of-truth may name a database that is waiting for its restore', async () => {
+test('--source-of-truth may name a database that is waiting for its restore', {
+  tags: ['exhaustive'],
+}, async () => {
   const { reAdd } = await loseSite();
   expectExit(await reAdd('--source-of-truth', 'db1=n2'), 0, 'db1 is restored once');
   expectExit(await reAdd('--source-of-truth', 'db2=n2'), 64, 'there is no database db2');
@@ -124,13 +126,19 @@ test('--source-of-truth may name a database that is waiting for its restore', as
 test.each([
   ['--database', 'db1'],
   ['--source-of-truth', 'db1=n2'],
-])('%s does not call a database unknown while etcd cannot be read', async (option, value) => {
-  const { cluster, reAdd } = await loseSite();
-  cluster.failingCommand = 'plan-recovery/restore/';
-  expectExit(await reAdd(option, value), 75, 'could not list the databases to restore');
-});
+])(
+  '%s does not call a database unknown while etcd cannot be read',
+  { tags: ['exhaustive'] },
+  async (option, value) => {
+    const { cluster, reAdd } = await loseSite();
+    cluster.failingCommand = 'plan-recovery/restore/';
+    expectExit(await reAdd(option, value), 75, 'could not list the databases to restore');
+  },
+);
 
-test('a failed restore is deleted and repeated, and a slow one is waited for', async () => {
+test('a failed restore is deleted and repeated, and a slow one is waited for', {
+  tags: ['exhaustive'],
+}, async () => {
   const { cluster, reAdd } = await loseSite();
   const restore = () => reAdd('--apply', '--source-node', 'n1');
   cluster.task = { status: 'failed' };
@@ -151,7 +159,9 @@ test('a failed restore is deleted and repeated, and a slow one is waited for', a
   ]);
 });
 
-test('a restored node rejects clients until it is complete, even if the opening fails', async () => {
+test('a restored node rejects clients until it is complete, even if the opening fails', {
+  tags: ['exhaustive'],
+}, async () => {
   const { cluster, reAdd, read } = await loseSite();
   const restore = () => reAdd('--apply', '--source-node', 'n1');
   cluster.onRequest = (request) => {
@@ -181,7 +191,9 @@ test('a restored node rejects clients until it is complete, even if the opening 
   expect(() => read('plan-recovery/closed/db1')).toThrow();
 });
 
-test('a database that somebody has created again meanwhile is left alone', async () => {
+test('a database that somebody has created again meanwhile is left alone', {
+  tags: ['exhaustive'],
+}, async () => {
   const { cluster, reAdd } = await loseSite();
   Object.assign(cluster.database, { state: 'failed', created_at: '2031-01-01T00:00:00Z' });
   expectExit(await reAdd('--apply', '--source-node', 'n1'), 0, 'created by somebody else');
@@ -214,7 +226,7 @@ test('tries each repository in reach, and stops backing up to those that are los
   ]);
 });
 
-test('does not blame the repository once the data is back', async () => {
+test('does not blame the repository once the data is back', { tags: ['exhaustive'] }, async () => {
   const { cluster, reAdd } = await loseSite();
   const resources = { 'database.postgres_database': { 'n1:app': { attributes: {} } } };
   cluster.etcd.set('/resource_state/db1', JSON.stringify({ state: { resources } }));
@@ -222,7 +234,9 @@ test('does not blame the repository once the data is back', async () => {
   expectExit(await reAdd('--apply', '--source-node', 'n1'), 1, 'the backups are readable');
 });
 
-test('restores with the nearest later minor version, and never with an earlier one', async () => {
+test('restores with the nearest later minor version, and never with an earlier one', {
+  tags: ['exhaustive'],
+}, async () => {
   const { cluster, reAdd } = await loseSite({ postgres_version: '17.9' });
   const install = (...versions: string[]) =>
     Object.assign(cluster.hosts[0] ?? {}, {
@@ -251,7 +265,9 @@ test('a later minor version that restricts output plugins is told to allow that 
   });
 });
 
-test('says what the restore cannot keep: a closed node with hba_file, and the absence of Spock', async () => {
+test('says what the restore cannot keep: a closed node with hba_file, and the absence of Spock', {
+  tags: ['exhaustive'],
+}, async () => {
   const { cluster, reAdd } = await loseSite({
     spock_version: undefined,
     postgresql_conf: { hba_file: '/etc/own_hba.conf' },

@@ -48,6 +48,7 @@ test.each([
   ['systemd', 'systemctl restart patroni-db1-n1-689qacsi'],
 ] as const)(
   'on %s, a Patroni that has lost etcd in a restart is found when its lease expires',
+  { tags: ['exhaustive'] },
   async (orchestrator, command) => {
     const { cluster, call, read } = await startHost(orchestrator);
     storeCertificates(cluster);
@@ -99,13 +100,17 @@ test.each<[string, Answers]>([
   ['n1 does not replicate public.t (default)', { spock: { tables: { 'public.t': [] } } }],
   ['n1 is ahead of the WAL of n2', { progress: { n2: { lsn: 9e9 } } }],
   ['has commits that its primary', { hasCommits: false }],
-])('still asks for a repair after this is fixed: %s', async (problem, answers) => {
-  const { cluster, verify, findId } = await startWith('healthy-with-replicas');
-  cluster.postgres[findId('n1')] = answers;
-  expectExit(await verify(), 75, /db2 +BROKEN/u, problem);
-  cluster.postgres = {};
-  expectExit(await verify(), 0, /db2 +REPAIR/u, 'Repairing a node');
-});
+])(
+  'still asks for a repair after this is fixed: %s',
+  { tags: ['exhaustive'] },
+  async (problem, answers) => {
+    const { cluster, verify, findId } = await startWith('healthy-with-replicas');
+    cluster.postgres[findId('n1')] = answers;
+    expectExit(await verify(), 75, /db2 +BROKEN/u, problem);
+    cluster.postgres = {};
+    expectExit(await verify(), 0, /db2 +REPAIR/u, 'Repairing a node');
+  },
+);
 
 test.each<[string, string, 'primary' | 'replica', Answers | null]>([
   ['BROKEN', 'from n2 to n1 is missing: update', 'primary', { spock: { subscriptions: {} } }],
@@ -228,7 +233,9 @@ test('phase 4 does not record an unreadable database list as empty', async () =>
   expect(() => read('plan-recovery/run/failed-before')).toThrow('ENOENT');
 });
 
-test('a database whose rows could not be compared is not verified', async () => {
+test('a database whose rows could not be compared is not verified', {
+  tags: ['exhaustive'],
+}, async () => {
   const { cluster, verify } = await startWith('healthy-three-nodes');
   cluster.postgres['db1-n1-689qacsi'] = { irregularities: { has_discards: true } };
   cluster.plans = [null];
@@ -244,7 +251,9 @@ test.each([
   expectExit(await verify(), 75, 'NOT VERIFIED', message);
 });
 
-test('a table that could not be compared after a loss is noted', async () => {
+test('a table that could not be compared after a loss is noted', {
+  tags: ['exhaustive'],
+}, async () => {
   const { cluster, verify } = await startWith('healthy-three-nodes');
   cluster.etcd.set(
     'plan-recovery/losses/db1/n1',
@@ -262,7 +271,9 @@ test('a table that could not be compared after a loss is noted', async () => {
   expect(cluster.etcd.has('plan-recovery/losses/db1/n1')).toBe(true);
 });
 
-test('all tables are compared after a failover that Patroni has made by itself, but only once', async () => {
+test('all tables are compared after a failover that Patroni has made by itself, but only once', {
+  tags: ['exhaustive'],
+}, async () => {
   const { cluster, verify, findId } = await startWith('healthy-three-nodes');
   const irregularities = { is_copy: true, timelines: [{ timeline: 2, history: 'abc' }] };
   cluster.postgres[findId('n1')] = { state: { timeline: 2 }, irregularities };
@@ -281,7 +292,9 @@ test('all tables are compared after a failover that Patroni has made by itself, 
   expectExit(await verify(), 0, /db1 +ok/u, 'no rows were compared in this step');
 });
 
-test('an acceptance does not cover other rows that are described in the same words', async () => {
+test('an acceptance does not cover other rows that are described in the same words', {
+  tags: ['exhaustive'],
+}, async () => {
   const { cluster, call, verify } = await startWith('healthy-three-nodes');
   const differIn = (id: string) => {
     const choices = [{ id, source: 'n3', counts: [{ node: 'n1', deletes: 1 }] }];
@@ -347,13 +360,17 @@ test('on systemd, a node is not rebuilt from a host that cannot dump it', async 
 test.each([
   ['is restarted if its provider has no connection from it', ['spk'], 0, /Restarting.*db2 +ok/su],
   ['is left alone if it is only behind', [], 75, /^(?!.*Restarting).*down or behind/su],
-])('a worker that waits for data %s', async (_, idle_slots, status, expected) => {
-  const { cluster, verify, findId } = await startWith('healthy-with-replicas');
-  const progress = { n2: { lsn: 1, is_listening: true } };
-  cluster.postgres[findId('n1')] = { progress, received: progress };
-  cluster.postgres[findId('n2')] = { spock: { idle_slots } };
-  expectExit(await verify(), status, expected);
-});
+])(
+  'a worker that waits for data %s',
+  { tags: ['exhaustive'] },
+  async (_, idle_slots, status, expected) => {
+    const { cluster, verify, findId } = await startWith('healthy-with-replicas');
+    const progress = { n2: { lsn: 1, is_listening: true } };
+    cluster.postgres[findId('n1')] = { progress, received: progress };
+    cluster.postgres[findId('n2')] = { spock: { idle_slots } };
+    expectExit(await verify(), status, expected);
+  },
+);
 
 test('a repair whose balances are always written first gives up, and asks for a pause', async () => {
   const { cluster, run } = await startHost();

@@ -35,7 +35,9 @@ test.each([
   expect(read('/databases/db1')).toEqual({ state });
 });
 
-test('a task is left alone if its workflow is alive, or cannot be found', async () => {
+test('a task is left alone if its workflow is alive, or cannot be found', {
+  tags: ['exhaustive'],
+}, async () => {
   const { read, write, wait, useInstalledJq } = await startWithTask('running');
   expectExit(await wait(), 75, 'no progress for 600 s');
   useInstalledJq();

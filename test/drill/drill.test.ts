@@ -86,7 +86,9 @@ test('a host that the operator retires is not missed, although a new machine was
   expect(output).not.toContain('is not back');
 });
 
-test('the start guard holds old servers back, and split brain is reported once it cannot', async () => {
+test('the start guard holds old servers back, and split brain is reported once it cannot', {
+  tags: ['exhaustive'],
+}, async () => {
   const { status, output } = await typeInDrill(
     [getInventory('systemd')],
     [

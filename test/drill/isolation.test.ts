@@ -71,21 +71,25 @@ function listDescendants(pid: string): readonly string[] {
   return children.flatMap((child) => [child, ...listDescendants(child)]);
 }
 
-test.each(['SIGINT', 'SIGKILL'])('%s leaves no process, mount or file', async (signal) => {
-  const directory = createDirectory();
-  const env = { ...process.env, TMPDIR: directory, HOME: directory, TSX_DISABLE_CACHE: '1' };
-  const drill = $({ env, nothrow: true, quiet: true })`exec ${drillCommand} ${example} --play`;
-  for await (const line of drill) if (line.includes('# bash recover.sh')) break;
-  const processes = listDescendants(String(drill.pid));
-  expect(processes.length).toBeGreaterThan(1);
-  process.kill(Number(drill.pid), signal);
-  await drill;
-  await expect
-    .poll(() => processes.filter((pid) => existsSync(`/proc/${pid}/ns/mnt`)), { timeout: 60_000 })
-    .toEqual([]);
-  expect(readFileSync('/proc/self/mounts', 'utf8')).not.toMatch(/^drill /mu);
-  expect(readdirSync(directory)).toEqual([]);
-});
+test.each(['SIGINT', 'SIGKILL'])(
+  '%s leaves no process, mount or file',
+  { tags: ['exhaustive'] },
+  async (signal) => {
+    const directory = createDirectory();
+    const env = { ...process.env, TMPDIR: directory, HOME: directory, TSX_DISABLE_CACHE: '1' };
+    const drill = $({ env, nothrow: true, quiet: true })`exec ${drillCommand} ${example} --play`;
+    for await (const line of drill) if (line.includes('# bash recover.sh')) break;
+    const processes = listDescendants(String(drill.pid));
+    expect(processes.length).toBeGreaterThan(1);
+    process.kill(Number(drill.pid), signal);
+    await drill;
+    await expect
+      .poll(() => processes.filter((pid) => existsSync(`/proc/${pid}/ns/mnt`)), { timeout: 60_000 })
+      .toEqual([]);
+    expect(readFileSync('/proc/self/mounts', 'utf8')).not.toMatch(/^drill /mu);
+    expect(readdirSync(directory)).toEqual([]);
+  },
+);
 
 test('without namespaces, it says what it needs', async () => {
   // A user who has no id in their own namespace may not create another.

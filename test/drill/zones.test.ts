@@ -73,7 +73,7 @@ test.for([
   ['systemd', 'destroyed'],
 ] as const)('a zone with a client host on %s: %s', { tags: ['exhaustive'] }, expectZoneRecovery);
 
-test('a zone is replaced from one seat while quorum holds', async () => {
+test('a zone is replaced from one seat while quorum holds', { tags: ['exhaustive'] }, async () => {
   const options = ['--lost', 'london', '--situation', 'destroyed', '--play', '--remote'];
   const { exitCode, stdout, stderr } = await drill(inventory, ...options);
   expect(exitCode, stdout + stderr).toBe(0);

@@ -77,6 +77,7 @@ world_with_replica() {
   assert_equal "$(list_placed_hosts)" 'host-1 host-2 host-3'
 }
 
+# bats test_tags=exhaustive
 @test "an unattended run does not drop the node of a host that has booted, unless an option says so" {
   world_after "${reattach}"
   switch_on host-3
@@ -263,6 +264,7 @@ world_with_replica() {
   assert_line --index -1 --partial 'Interrupted. To continue, run the same command again.'
 }
 
+# bats test_tags=exhaustive
 @test "a recovery that is continued keeps the surviving primary" {
   world_with_replica "${three}" host-1 host-2
   killed_at 'docker service scale*' "${prepare}" "${fenced[@]}" --no-partition
@@ -355,6 +357,7 @@ world_with_replica() {
   assert [ ! -e "${WORLD}/state/host/host-1/ip-rule" ]
 }
 
+# bats test_tags=exhaustive
 @test "a revival goes ahead on a kernel that cannot mute gossip" {
   compile_with_client
   build_world with-client

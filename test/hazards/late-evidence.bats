@@ -33,6 +33,7 @@ start_old_cluster() {
   pass_time 40
 }
 
+# bats test_tags=exhaustive
 @test "two absent servers of four were no majority, but a replica still waits for its primary" {
   compile_variant four-alive "${three}" '.hosts += [{id: "host-4", addresses: ["192.168.104.4"], mode: "server", state: "alive"}]'
   with_replica four-alive host-2 host-1

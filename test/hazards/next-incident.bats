@@ -30,6 +30,7 @@ list_open_warnings() {
   assert_line --index -1 --partial 'The cluster is not healthy: host-3 '
 }
 
+# bats test_tags=exhaustive
 @test "a warning that etcd lacks is copied there when its host rejoins, and does not depend on that host afterwards" {
   local warning='n1 may be missing rows (noted 2027-01-01 03:00:00)' file
   world_before "${reattach}"

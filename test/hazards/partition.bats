@@ -77,6 +77,7 @@ partition_then_lose_quorum() {
   assert_held
 }
 
+# bats test_tags=exhaustive
 @test "--no-partition does not override a leader that was seen and then powered off" {
   compile_variant three-on-systemd "${three}" '.orchestrator = "systemd" | del(.swarm)'
   with_replica three-on-systemd host-1 host-2
@@ -117,6 +118,7 @@ diverge() {
   assert_held
 }
 
+# bats test_tags=exhaustive
 @test "the choice between diverged instances is the next step, and the verification waits for it" {
   diverge "${three}"
   recover host-3 --yes

@@ -178,6 +178,7 @@ finish_recovery() {
   refute [ -e "${WORLD}/moved" ]
 }
 
+# bats test_tags=exhaustive
 @test "a held node stays held if the promote script is missing, and the operator is told" {
   cp -r -- "${GENERATED}/${three}" "${GENERATED}/without-promote"
   rm -- "${GENERATED}"/without-promote/databases/promote.sh
@@ -190,6 +191,7 @@ finish_recovery() {
   assert_held
 }
 
+# bats test_tags=exhaustive
 @test "a row that the fenced primary had not sent is set aside, and verification asks for the repair" {
   with_replica "${three}" host-2 host-1
   in_world commit_row unsent
@@ -249,6 +251,7 @@ finish_recovery() {
   assert_equal "$(get_rows host-2 'pgdata.set-aside-*')" '0 1 2'
 }
 
+# bats test_tags=exhaustive
 @test "a replica that lacks what the fenced primary had published is not promoted" {
   with_replica "${three}" host-2 host-1
   set_state stuck/app-n1-host1 yes

@@ -39,6 +39,7 @@ lose_regions() {
   assert_sound
 }
 
+# bats test_tags=exhaustive
 @test "a lagging replica is not promoted without its primary on a lost client host" {
   build_regions swarm host-5 host-4
   set_state stuck/app-n1-host4 yes
@@ -91,6 +92,7 @@ lose_regions() {
   recovered host-1 'Log in to host-2' --replace host-2,host-3 --replace host-5,host-6
 }
 
+# bats test_tags=exhaustive
 @test "systemd: a node that the recovery host cannot query is promoted on its own host" {
   build_regions systemd host-2 host-4
   in_world cause_incident

@@ -19,6 +19,7 @@ load ../scripts/case
   assert_equal "$(jq -c '[.instances[].host_id]' "${WORLD}/state/database/app.json")" '["host-1","host-2","host-3"]'
 }
 
+# bats test_tags=exhaustive
 @test "a client host that may hang on the lost server is restarted before any database is updated" {
   compile_variant with-client "${three}" '.hosts += [{id: "host-4", addresses: ["192.168.104.4"], mode: "client", state: "alive"}]'
   WORLD_INTACT=yes build_world with-client

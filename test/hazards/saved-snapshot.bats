@@ -57,6 +57,7 @@ CASES
   assert_equal "$(get_revision "$(run_dir eu-1)/snapshot.db")" 5000
 }
 
+# bats test_tags=exhaustive
 @test "data that is older than any backup on the host is restored only if the operator names it" {
   build_world "${three}"
   in_world saved_snapshot "$(here plan-recovery/snapshots/newer.db)" 5000

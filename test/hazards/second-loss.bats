@@ -2,6 +2,7 @@
 # Quorum is lost again. With the same bundle, each loss is a new recovery from the current data.
 load ../scripts/case
 
+# bats test_tags=exhaustive
 @test "the same bundle recovers a second loss, and keeps what the first recovery set aside" {
   local script
   world_after "${verify}"

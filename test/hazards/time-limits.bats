@@ -109,6 +109,7 @@ stops_on_signal() {
   assert [ -d "$(run_dir host-1)" ] # there is only one
 }
 
+# bats test_tags=exhaustive
 @test "a bundle that differs in more than a deadline does not" {
   compile_variant other "${three}" '.recovery.tokenWindow = 30'
   world_before "${rewrite}"

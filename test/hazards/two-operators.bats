@@ -14,6 +14,7 @@ load ../scripts/case
   refused 75 'another recovery script' "${prepare}"
 }
 
+# bats test_tags=exhaustive
 @test "another host's bundle is refused during a recovery, and after it" {
   local second='before-the-incident/host-2/1-prepare.sh'
   bundle='before-the-incident'

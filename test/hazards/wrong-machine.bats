@@ -55,6 +55,7 @@ load ../scripts/case
   refused 64 'cannot act on host-9' "${three}/host-1/5-remove.sh" --target host-9
 }
 
+# bats test_tags=exhaustive
 @test "a server rejoins only through the host that has recovered" {
   local script='before-the-incident/host-3/6-reattach.sh'
   build_world before-the-incident host-2

@@ -10,6 +10,7 @@ load case
   refute_line --partial 'docker stack deploy'
 }
 
+# bats test_tags=exhaustive
 @test "a dry run shows each database's plan, names each service, and hides what needs an option that was not given" {
   world_before "${remove}"
   allowed "${remove}"

@@ -36,6 +36,7 @@ back_up_and_lose_quorum() {
   assert_file_contains "$(run_dir host-1)/before/etcd/member/snap/db" corrupted
 }
 
+# bats test_tags=exhaustive
 @test "a new machine recovers the cluster from an encrypted archive alone" {
   age-keygen -o "${home}/key" 2>/dev/null
   age-keygen -o "${home}/wrong-key" 2>/dev/null

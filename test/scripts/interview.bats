@@ -94,6 +94,7 @@ world_with_two_lost_zones() {
   build_world zones
 }
 
+# bats test_tags=exhaustive
 @test "each lost zone is asked about once, with exceptions, and is fenced by its name" {
   world_with_two_lost_zones
   answer 'return host-8=retire' 'replace retire' 'host-6=reattach' 'return host-6=replace' 'retire, host-8=return' b c no

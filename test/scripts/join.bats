@@ -2,6 +2,7 @@
 # Phases 6 and 7: a removed host or a new machine joins as a new host.
 load case
 
+# bats test_tags=exhaustive
 @test "a host that is still registered cannot join as a new one" {
   world_before "${reattach}"
   refused 78 'the cluster still has a host record for host-2' "${join}"
@@ -176,6 +177,7 @@ clients='guide-rejoin/host-1/7-start-clients.sh'
   assert_not_ran '.*--image '
 }
 
+# bats test_tags=exhaustive
 @test "a client's former Swarm node is not removed if the confirmed screen did not name that" {
   local confirmed='OPTIONS[--apply]=yes; has_operator_confirmed_script() { :; }; exec 8<>"${SCRATCH}/summary"'
   world_before "${clients}"

@@ -135,6 +135,7 @@ assert_repointed() {
   assert_refuses 64 '--address needs --host'
 }
 
+# bats test_tags=exhaustive
 @test "the former address of the recovery host is probed, and must be fenced" {
   local script='movable/host-1/1-prepare.sh'
   world_with_moved_site

@@ -3,6 +3,7 @@
 load case
 load ../hazards/replicas
 
+# bats test_tags=exhaustive
 @test "the table follows a node from its hold to its new primary, and its host is the first to return" {
   with_replica "${three}" host-3 host-1
   lose_quorum
@@ -58,6 +59,7 @@ load ../hazards/replicas
   refute_output --partial 'app:n3'
 }
 
+# bats test_tags=exhaustive
 @test "a held node does not wait for an instance that a removal has locked out" {
   local cluster
   with_replica "${three}" host-2 host-1

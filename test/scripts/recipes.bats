@@ -123,7 +123,6 @@ lose_quorum_after_backup() {
   assert_voters host-1 host-2
 }
 
-# bats test_tags=exhaustive
 @test "recipe: end a split brain" {
   compile_variant unguarded before-the-incident '.orchestrator = "systemd" | del(.swarm)'
   open_recipe 'partition#Split brain' unguarded

@@ -7,7 +7,7 @@ load case
   build_world "${three}"
   record_changes
   recovered host-1 'Next: host-2/6-reattach.sh. Log in to host-2 (192.168.104.2) and run: bash recover.sh' "${fenced[@]}"
-  assert [ "$(grep -vc 'Waiting for' <<<"${output}")" -le 38 ]
+  assert [ "$(grep -vc 'Waiting for' <<<"${output}")" -le 42 ] # with the table of nodes
   refute_output --partial 'Done. Next'
   assert_line --partial 'Done: restored quorum'
   assert_line --partial 'Databases: not verified'

@@ -72,6 +72,7 @@ get_report_field() { sed -n "s/^$1: *//p" "$(here plan-recovery/rehearsal-report
   assert_line --partial 'digest="unknown"} 1'
 }
 
+# bats test_tags=exhaustive
 @test "a backup from before the last recovery fails the rehearsal" {
   WORLD_INTACT=yes build_world "${three}"
   applied "${save}"

@@ -43,6 +43,7 @@ edit_plan() {
   assert_refuses 64 'unknown option --apply'
 }
 
+# bats test_tags=exhaustive
 @test "an unattended run saves a plan, and another applies it without the options that made it" {
   lose_primary
   clear_journal

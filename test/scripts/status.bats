@@ -49,6 +49,7 @@ open_five_servers() {
   assert_output --regexp '"databases": \{[[:space:]]+"app": "ok"'
 }
 
+# bats test_tags=exhaustive
 @test "every host knows a confirmed fate, which removes nothing by itself" {
   build_world "${three}"
   recovered host-1 'Log in to host-3' "${fenced[@]}" --retire host-2

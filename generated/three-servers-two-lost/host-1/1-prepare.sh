@@ -506,6 +506,29 @@ require_fencing() {
   fi
 }
 
+# Asks the operator to confirm that each given server is off, by typing the server's name. Exits if the operator
+# declines. Servers that share a zone are confirmed together, by typing the zone's name.
+# Decides: whether a server counts as off.
+confirm_fencing() {
+  local servers="$1" retry="$2"
+  local groups group name host machines verb pronoun question
+  local -a questions
+  warn 'if the unreachable servers are running behind a network partition, a recovery causes split brain'
+  groups=$(group_hosts_by_zone "${servers}")
+  mapfile -t questions <<<"${groups}"
+  for group in "${questions[@]}"; do
+    name="${group%% *}" machines='' verb='Is' pronoun='it'
+    for host in ${group#* }; do
+      if [[ -n "${machines}" ]]; then machines+=' and ' verb='Are' pronoun='them'; fi
+      machines+="${host}${FORMER_ADDRESS_OF["${host}"]:+" at its former address, ${FORMER_ADDRESS_OF["${host}"]},"}"
+    done
+    question="${verb} ${machines} powered off or isolated, with nobody else recovering ${pronoun}? To confirm, type ${name}:"
+    if ! ask_to_confirm "${name}" "${question}"$'\n'; then
+      die 78 "${name} is not confirmed as fenced" "power ${pronoun} off or isolate ${pronoun}, then ${retry}"
+    fi
+  done
+}
+
 # == compare-facts.jq
 
 # Describes the first difference between two restore plans, comparing the facts that check.sh found on the
@@ -1552,14 +1575,14 @@ notify_heartbeat() {
 # Prints a line of JSON: an object with a string for each argument, which has the form NAME=VALUE. The JSON is built by
 # hand, because starting jq would take longer than writing that line to disk.
 format_json_object() {
-  local field value members=''
+  local field value pairs=''
   for field in "$@"; do
     value="${field#*=}"
     value="${value//\\/\\\\}"
     value="${value//\"/\\\"}"
-    members+=",\"${field%%=*}\":\"${value//[[:cntrl:]]/ }\""
+    pairs+=",\"${field%%=*}\":\"${value//[[:cntrl:]]/ }\""
   done
-  printf '{%s}\n' "${members#,}"
+  printf '{%s}\n' "${pairs#,}"
 }
 
 # == lists.sh
@@ -3170,30 +3193,6 @@ jq_read_restore_plan() {
 }
 
 # ==== 6. Quorum =======================================================================================================
-
-# == fencing.sh
-
-# Asks the operator to confirm that each given server is off, by typing the server's name. Exits if the operator
-# declines. Servers that share a zone are confirmed together, by typing the zone's name.
-confirm_fencing() {
-  local servers="$1" retry="$2"
-  local groups group name host machines verb pronoun question
-  local -a questions
-  warn 'if the unreachable servers are running behind a network partition, a recovery causes split brain'
-  groups=$(group_hosts_by_zone "${servers}")
-  mapfile -t questions <<<"${groups}"
-  for group in "${questions[@]}"; do
-    name="${group%% *}" machines='' verb='Is' pronoun='it'
-    for host in ${group#* }; do
-      if [[ -n "${machines}" ]]; then machines+=' and ' verb='Are' pronoun='them'; fi
-      machines+="${host}${FORMER_ADDRESS_OF["${host}"]:+" at its former address, ${FORMER_ADDRESS_OF["${host}"]},"}"
-    done
-    question="${verb} ${machines} powered off or isolated, with nobody else recovering ${pronoun}? To confirm, type ${name}:"
-    if ! ask_to_confirm "${name}" "${question}"$'\n'; then
-      die 78 "${name} is not confirmed as fenced" "power ${pronoun} off or isolate ${pronoun}, then ${retry}"
-    fi
-  done
-}
 
 # == stale-plan.sh
 

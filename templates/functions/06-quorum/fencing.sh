@@ -38,6 +38,7 @@ require_fencing() {
 
 # Asks the operator to confirm that each given server is off, by typing the server's name. Exits if the operator
 # declines. Servers that share a zone are confirmed together, by typing the zone's name.
+# Decides: whether a server counts as off.
 confirm_fencing() {
   local servers="$1" retry="$2"
   local groups group name host machines verb pronoun question

@@ -7,6 +7,7 @@
 #   replicated   it has some, and all of them came from other Spock nodes, which may or may not still have them
 #   own          at least one of them originated on this instance
 #   possible     the WAL does not give a reliable answer
+# Decides: whether Patroni may rewind a returning instance.
 probe_diverged_commits() {
   local instance="$1" directory="$2"
   local wal="${directory}/pgdata/pg_wal" fields is_diverged timeline position history own_timeline=1 own_history='null'

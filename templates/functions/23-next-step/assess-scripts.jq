@@ -1,4 +1,5 @@
 # Says which of the recovery's scripts have work to do, according to the state document.
+include "orchestrator-steps";
 
 # These are about a script.
 def is_phase: .role | IN("prepare", "restore", "rewrite", "start");
@@ -42,7 +43,7 @@ def assess_scripts:
     def is_needed: .role as $role
       | (.is_planned and ($role == "reattach" or $options["--quorum-intact"] == null)) as $is_planned
       | if is_phase then $state | may_need_quorum_restored else $hosts[.target]
-        | if $role | IN("reattach", "client-restart", "client-swarm") then returns_with_disk($is_planned)
+        | if $role | IN("reattach", "client-restart", entry_role) then returns_with_disk($is_planned)
           elif $role == "remove" then must_be_removed($is_planned)
           elif $role | IN("join", "client-clear", "client-join") then joins_as_new_host($is_planned)
           elif $role == "re-add" then $state.databases.lack_instances != "no"
@@ -52,7 +53,7 @@ def assess_scripts:
     def is_unverified: $state | (.incident.is_verified | not) or .databases.unrestored != [];
     def is_pending: .role as $role | is_phase or ($hosts[.target]
       | if $role == "remove" then (is_removed | not) and (.decision != null or is_replacement or (is_member | not))
-        elif $role == "client-swarm" then $state.run.has_applied and (is_member | not) # it is down until it is started
+        elif $role | IN(entry_role) then $state.run.has_applied and (is_member | not) # it is down until it is started
         elif $role == "client-clear" then is_member or .is_cleared | not
         elif $role == "re-add" then $state.databases.lack_instances == "yes"
         elif $role == "clients" then is_unverified

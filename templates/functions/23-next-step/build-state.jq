@@ -38,7 +38,7 @@ input as $records | input as $nodes | [$records.instances[]?.database] as $datab
       $credentials,
       is_join_unfinished: ($is_join_unfinished == "yes"),
       finished_phases: ($finished_phases | words),
-      needs_forced_swarm: ($needs_forced_swarm == "yes")},
+      needs_new_cluster: ($needs_new_cluster == "yes")},
     hosts: $all_hosts,
     $nodes,
     databases: {

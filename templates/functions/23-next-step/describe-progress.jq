@@ -1,11 +1,12 @@
 # Reads the state document, and prints the lines "Done so far" and "Unfinished" of --status. Prints nothing if this host
 # knows of no recovery. $saved has the saved decisions, as HOST=ACTION, and $phases counts the recorded phases.
+include "orchestrator-steps";
 include "assess-scripts";
 
 . as $state | assess_scripts as $scripts
 | def has_work($role; $target): any($scripts[]; .role == $role and .target == $target and .is_needed and .is_pending);
   def is_pending($role): any($scripts[]; .role == $role and .is_pending);
-  def forced_swarm: select(.machine.needs_forced_swarm) | "forcing a new Swarm cluster";
+  def pending_new_cluster: select(.machine.needs_new_cluster) | describe_new_cluster;
 
   def list_finished_tasks:
     "etcd has quorum with \(.cluster.voters | join(", "))",
@@ -13,7 +14,7 @@ include "assess-scripts";
     (select(.incident.is_verified) | "the cluster is verified");
 
   def list_unfinished_tasks:
-    forced_swarm,
+    pending_new_cluster,
     (.hosts[] | select(is_registered)
       | if IN("\(.id)=\(.decision)"; $saved / " " | .[]) then "removing \(.id), which must stay off (confirmed: \(.decision))"
         elif has_work("remove"; .id) then "removing \(.id)"
@@ -29,7 +30,7 @@ include "assess-scripts";
   if .host == .recovery_host and may_need_quorum_restored
     and (IN("start"; $state.machine.finished_phases[]) or is_healthy_without_recovery | not) then
     {finished: [select($phases > 0) | "\($phases) of the 4 phases that restore quorum"],
-      unfinished: [forced_swarm, "restoring quorum, and all later steps"]}
+      unfinished: [pending_new_cluster, "restoring quorum, and all later steps"]}
   elif .incident.id then {finished: [list_finished_tasks], unfinished: [list_unfinished_tasks]}
   else empty end
 | "Done so far: \(.finished | if . == [] then "nothing on \($state.host)" else join("; ") end)",

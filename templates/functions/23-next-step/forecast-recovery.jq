@@ -5,6 +5,7 @@
 # the screen, or matches a pattern in the `covers` of a row. Any other effect, such as the deletion of a database, or a
 # host that is not off after all, brings a question of its own.
 include "natural-order";
+include "orchestrator-steps";
 include "assess-scripts";
 
 def names: unique_names | join(", ");
@@ -34,7 +35,7 @@ def row($subject; $effect; $text; $covers): {kind: "effect", $subject, $effect, 
     ($removals[] | select(can_join | not) | row(.id; "retired"; "must stay off, and is removed for good, without a replacement"; [])),
     ($removals[] | select(can_join) | row(.id; "replaced"; "must stay off, and is removed for good"; [])),
     ($newcomers[] | row(.; "joins"; "joins as a new machine, which takes the place of the old one everywhere";
-      ["\(.) \("cleared", "joins-swarm:\($state.recovery_host)", "replaces-node", "ready-for-copies", "set-up")",
+      ["\(.) \("cleared", join_effects($state.recovery_host), "replaces-node", "ready-for-copies", "set-up")",
         "databases uninterrupted"])),
     ($returning[] | row(.; "rejoins"; "then rejoins with its databases. Its old etcd data is set aside"; ["* keeps-instance:\(.)"])),
     row("hosts"; "restart"; "restart their Control Plane where needed, \(if $restarts_together
@@ -70,7 +71,7 @@ def row($subject; $effect; $text; $covers): {kind: "effect", $subject, $effect, 
 
   # The restore plan calls a removal a later decision, which it is not on this screen.
   [$reports[] | select(.kind == "effect" and (.effect | IN("server-is-lost", "client-is-lost", "is-lost", "given-up") | not))] as $own
-| def place: .subject | if . == "etcd" then [0] elif IN($state.hosts[].id) then [1, natural_key] elif IN("hosts", "Swarm") then [2]
+| def place: .subject | if . == "etcd" then [0] elif IN($state.hosts[].id) then [1, natural_key] elif IN("hosts", orchestrator_subject) then [2]
     elif IN("replicas", "databases") then [4] else [3, natural_key] end;
   # A row that the next script has reported too keeps that wording, so that the table shows it once.
   def keep_wording: . as $row | . + first(($own[] | select(.subject == $row.subject and .effect == $row.effect) | {text}), {});

@@ -1,5 +1,6 @@
 # Chooses the next step from the state document, both for a real run and for --status. Start with the table at the end.
 # Decides: which script runs next, and where.
+include "orchestrator-steps";
 include "assess-scripts";
 
 # Returns the next step, with these fields:
@@ -21,7 +22,7 @@ def next_step:
   | def is_here: .host == $state.host;
 
     # Hosts return in any order, so another host's script may be pending although this run has passed it.
-    def may_be_revisited: $state.cluster.api == "up" and (is_here or is_phase or .role == "client-swarm" | not);
+    def may_be_revisited: $state.cluster.api == "up" and (is_here or is_phase or IN(.role; entry_role) | not);
     # A machine without a login cannot read which hosts the operator has given up, so it sends nobody to a third host.
     def is_out_of_sight: ($state.cluster | .api == "up" and .etcd == "unasked") and (is_here or .host == $state.recovery_host | not);
     def is_due: .is_needed and (.index >= $run.position or may_be_revisited) and (is_out_of_sight | not);
@@ -75,7 +76,7 @@ def next_step:
 
   # ---- The conditions of the other actions.
     def is_waiting_for_voters: $state | .cluster.absent_voters != [] and .machine.credentials == "intact"
-      and (.machine.needs_forced_swarm or $run.has_requests or $options["--reattach"] or any(.hosts[]; .decision) | not);
+      and (.machine.needs_new_cluster or $run.has_requests or $options["--reattach"] or any(.hosts[]; .decision) | not);
     def has_nothing_to_show: $is_status and ($state | is_healthy_without_recovery)
       and ($run.has_requests or $options["--from"] | not);
     def can_set_up: $this_host.lacks_timers and ($run.has_tried_set_up | not);
@@ -116,7 +117,7 @@ def next_step:
       | run("join")
       | choose("set-up"; can_set_up and ($is_recovery_host | not))
     | stage("clients")
-      | run("client-swarm", "client-clear", "client-join", "clients")
+      | run(entry_role, "client-clear", "client-join", "clients")
       | hand_over(next_client_replacement)
       | hand_over(quarantined_client)
     | stage("databases") # a real run retries the databases first, which --status does not

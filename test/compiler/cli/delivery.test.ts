@@ -69,7 +69,7 @@ test('a user with sudo copies, verifies, unpacks and sets up, and every user can
   expect(existsSync(join(bundle, 'set-up.sh'))).toBe(true);
   expect(statSync(bundle).mode & 0o777).toBe(0o755);
   expect(readdirSync(join(host, 'home'))).toEqual([]);
-  expect(runOnHost(client).stdout).toContain(`as root: bash ${bundle}/set-up.sh --apply\n`);
+  expect(runOnHost(client).stdout).toContain(`/plan/${calm.folder}/set-up.sh --apply\n`);
 });
 
 test('a damaged archive is not unpacked', () => {

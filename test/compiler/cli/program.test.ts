@@ -66,7 +66,9 @@ test('compile, --check and emit agree byte for byte, and the checksums match', (
   expect(plan(['compile', file, '--out', out, '--no-lint']).stdout).toContain('unchanged');
 });
 
-test('the output does not depend on the directory, locale, time zone, umask or home', () => {
+test('the output does not depend on the directory, locale, time zone, umask or home', {
+  tags: ['exhaustive'],
+}, () => {
   const file = inventory('where', lost);
   const here = plan(['compile', file, '--out', join(place, 'here'), '--no-lint']);
   const other = mkdtempSync(join(place, 'other '));
@@ -246,7 +248,9 @@ describe('ShellCheck', () => {
     expect(said.result).toMatchObject({ linted: false, lint: { found: false } });
   });
 
-  test('--require-shellcheck makes that an error, and nothing is written', () => {
+  test('--require-shellcheck makes that an error, and nothing is written', {
+    tags: ['exhaustive'],
+  }, () => {
     const file = inventory('required', lost);
     const out = join(place, 'required');
     const ran = plan(['compile', file, '--out', out, '--require-shellcheck'], { env: bare() });

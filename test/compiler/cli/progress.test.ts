@@ -34,7 +34,7 @@ test('NO_COLOR and FORCE_COLOR override terminal detection', () => {
   expect(shouldUseColour(terminal, { FORCE_COLOR: '0' })).toBe(false);
 });
 
-test('a compile on a real terminal, and in a pipe', () => {
+test('a compile on a real terminal, and in a pipe', { tags: ['exhaustive'] }, () => {
   const fake = join(place, 'fake');
   writeFileSync(
     fake,

@@ -103,7 +103,9 @@ test('a change is committed, reviewed as a diff of bundle.lock, and checked in C
   expect(stale.output).toContain('bundle.lock');
 });
 
-test('a changed cluster gets a new bundle, and the old one is kept', () => {
+test('a changed cluster gets a new bundle, and the old one is kept', {
+  tags: ['exhaustive'],
+}, () => {
   const [check, compile, diff, pack] = readCommands('maintenance', 'Changing a cluster');
   const addHost = setUp('change');
   succeed('change', 'plan pack acme');

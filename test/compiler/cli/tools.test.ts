@@ -31,7 +31,9 @@ function read(path: string): string {
   return readFileSync(join(place, path), 'utf8');
 }
 
-test('compile, compare, emit, pack and verify a bundle with tools', () => {
+test('compile, compare, emit, pack and verify a bundle with tools', {
+  tags: ['exhaustive'],
+}, () => {
   const options = ['--tools', releases, '--no-lint'];
   const compiled = plan(['compile', 'lost.json', '--out', 'lost', ...options]);
   expect(compiled.stderr).toContain(

@@ -178,7 +178,7 @@ describe('the archives', () => {
   });
 
   // The sum is written down here: if it changes, new archives differ from those of older releases.
-  test('are identical on every machine and Node release', async () => {
+  test('are identical on every machine and Node release', { tags: ['exhaustive'] }, async () => {
     const sums = (await packed(recovery)).archives.map((each) => each.sha256);
     expect(sums).toEqual(
       (await packBundle(recovery, { ...request, out: `${out}-2` })).result?.archives.map(

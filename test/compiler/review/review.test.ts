@@ -55,7 +55,9 @@ test('an unmodified bundle has nothing new, and every main section and function 
   expect(pages.map(({ name }) => name.slice(5)).sort()).toEqual([...scripts].sort());
 });
 
-test('a team signs subject by subject, and what nobody has signed stays new', async () => {
+test('a team signs subject by subject, and what nobody has signed stays new', {
+  tags: ['exhaustive'],
+}, async () => {
   const { result } = await pristineReview;
   if (result === null) throw new Error('no result');
   const others = listModuleNames(result).filter((subject) => subject !== 'swarm');
@@ -74,7 +76,9 @@ test('a team signs subject by subject, and what nobody has signed stays new', as
   expect(text).toContain(`Nothing is new in: ${others.join(', ')}`);
 });
 
-test('a changed function makes only its subject new, in recover.sh too', async () => {
+test('a changed function makes only its subject new, in recover.sh too', {
+  tags: ['exhaustive'],
+}, async () => {
   const changed = written(
     files.map((file) => ({ ...file, text: file.text.replace('\nwarn() {\n', '$&  :\n') })),
   );

@@ -39,7 +39,9 @@ async function fork() {
   return { ...nodes, showChoice };
 }
 
-test('each side of a fork shows its own commits, and the one with more WAL is not recommended', async () => {
+test('each side of a fork shows its own commits, and the one with more WAL is not recommended', {
+  tags: ['exhaustive'],
+}, async () => {
   const { sql, showChoice } = await fork();
   sql(
     'n1',
@@ -53,7 +55,9 @@ test('each side of a fork shows its own commits, and the one with more WAL is no
   expect(screen).toContain('There is no recommendation');
 });
 
-test('an instance is recommended if the other has only commits of other nodes', async () => {
+test('an instance is recommended if the other has only commits of other nodes', {
+  tags: ['exhaustive'],
+}, async () => {
   const { sql, applyFrom, showChoice } = await fork();
   applyFrom('n2', 'n1', Date.now() / 1000, insert(1));
   sql('n1b', insert(3));

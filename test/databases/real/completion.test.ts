@@ -208,7 +208,9 @@ test('a table whose copy has died is copied again, and no node loses a row', {
   expect(sql('n2', 'SELECT id FROM old_offers')).toBe('4');
 });
 
-test('a copy gets its settings and grants back, and what else only the lost node had is named', async () => {
+test('a copy gets its settings and grants back, and what else only the lost node had is named', {
+  tags: ['exhaustive'],
+}, async () => {
   const { sql, replicate, rebuild, call, verify, read } = await startNodes('n1', 'n2');
   await replicate(
     'n1',

@@ -93,7 +93,9 @@ test('a replica that has everything but its slots is promoted without an alarm',
   expect([...cluster.etcd.keys()].join()).not.toContain('plan-recovery/promotions');
 });
 
-test('rows that only the old primary had received from a provider are copied again', async () => {
+test('rows that only the old primary had received from a provider are copied again', {
+  tags: ['exhaustive'],
+}, async () => {
   const { replicate, promote, finish, verifyAndApprove, waitUntil, sql } =
     await startWithLaggingReplica('without slots');
   await replicate('n2', insert(1, 10));
@@ -159,7 +161,9 @@ test.skipIf(hasSpock)(
   },
 );
 
-test('a promoted replica skips the keys that its old primary may have used', async () => {
+test('a promoted replica skips the keys that its old primary may have used', {
+  tags: ['exhaustive'],
+}, async () => {
   const nodes = await startWithLaggingReplica('without slots');
   const { sql, promote, finish } = nodes;
   const expectListedBy = logWrites(nodes, 'n1b', 'n2');
@@ -171,7 +175,9 @@ test('a promoted replica skips the keys that its old primary may have used', asy
   expectListedBy('promote', ['pg_terminate_backend', 'pg_drop_replication_slot', 'setval']);
 });
 
-test('the slot for a node that has been removed is dropped, so that it keeps no WAL', async () => {
+test('the slot for a node that has been removed is dropped, so that it keeps no WAL', {
+  tags: ['exhaustive'],
+}, async () => {
   const { sql, stop, promote, finish, cluster } = await startWithLaggingReplica('without slots');
   stop('n2');
   await promote();
@@ -240,7 +246,9 @@ test.runIf(hasSpock)(
   },
 );
 
-test('a node whose primary was added after it can connect to itself again', async () => {
+test('a node whose primary was added after it can connect to itself again', {
+  tags: ['exhaustive'],
+}, async () => {
   const { sql, run, promote, finish, call, connectTo, postgresDirectory } =
     await startWithLaggingReplica('without slots');
   await promote();
@@ -317,7 +325,9 @@ test('a replica whose slots Postgres synchronizes is refused before any of them 
   );
 });
 
-test('a promotion waits for no synchronous standby, but says that applications do', async () => {
+test('a promotion waits for no synchronous standby, but says that applications do', {
+  tags: ['exhaustive'],
+}, async () => {
   const { replicate, sql, start, stop, call, cluster, postgresDirectory, waitUntil, describe } =
     await startNodes('n1', 'n2');
   await replicate('n1', 'CREATE TABLE t (id serial PRIMARY KEY)');

@@ -12,7 +12,9 @@ const rehearse =
 const films = `CREATE TABLE films (id int PRIMARY KEY, title text, upper text GENERATED ALWAYS AS (upper(title)) STORED);
   INSERT INTO films VALUES (1, 'a')`;
 
-test('the rehearsal names each blocker, and a healthy database has none', async () => {
+test('the rehearsal names each blocker, and a healthy database has none', {
+  tags: ['exhaustive'],
+}, async () => {
   const { sql, replicate, call, read } = await startNodes('n1', 'n2');
   await replicate(
     'n1',
@@ -63,7 +65,9 @@ test("an extension's table is named as a risk, but never taken out of replicatio
   expect((await call('rehearse', rehearse)).output).not.toContain('films');
 });
 
-test('a node that could not be copied again is dropped only if its host is retired', async () => {
+test('a node that could not be copied again is dropped only if its host is retired', {
+  tags: ['exhaustive'],
+}, async () => {
   const { sql, loseN3, removeN3, cluster } = await startSurvivors(films);
   sql(
     'n1',
@@ -76,7 +80,9 @@ test('a node that could not be copied again is dropped only if its host is retir
   expectExit(await removeN3('--retire', 'host-3'), 0);
 });
 
-test('a generated column is left out while its table is copied, and no node misses its value', async () => {
+test('a generated column is left out while its table is copied, and no node misses its value', {
+  tags: ['exhaustive'],
+}, async () => {
   const { sql, replicate, rebuild, call, verify } = await startNodes('n1', 'n2', 'n3');
   await replicate('n1', films);
   const lists = 'SELECT count(set_att_list) FROM spock.replication_set_table';
@@ -98,7 +104,7 @@ test('a generated column is left out while its table is copied, and no node miss
   expectExit(await verify(), 0, /db1 +ok/u);
 });
 
-test('a copy that Spock has given up shows its cause', async () => {
+test('a copy that Spock has given up shows its cause', { tags: ['exhaustive'] }, async () => {
   const { sql, replicate, rebuild, call, stop, start } = await startNodes('n1', 'n2');
   await replicate('n1', 'CREATE TABLE t (id int PRIMARY KEY)');
   await rebuild('n2');
@@ -174,7 +180,9 @@ test('a slot that the Control Plane has misnamed gets the name that Spock asks f
   expect(slots.sort()).toEqual([proper, 'spk_app_n1_sub_n1_n2'].sort());
 });
 
-test('a time zone that the Control Plane would misread is a risk, with three nodes', async () => {
+test('a time zone that the Control Plane would misread is a risk, with three nodes', {
+  tags: ['exhaustive'],
+}, async () => {
   const { sql, call } = await startNodes('n1', 'n2', 'n3');
   sql('n2', "ALTER ROLE pgedge SET timezone = 'Asia/Kolkata'", 'postgres');
   expectExit(await call('rehearse', rehearse), 0, 'is +0530 and that of the Control Plane +0000');

@@ -121,7 +121,7 @@ test.each([
   await expectRemedy(finding);
 });
 
-test('a Patroni that lacks an etcd server', async () => {
+test('a Patroni that lacks an etcd server', { tags: ['exhaustive'] }, async () => {
   const { verify, runScript, cluster, postgresDirectory } = await startDatabase();
   const file = `${postgresDirectory}/n2/configs/patroni.yaml`;
   const complete = readFileSync(file, 'utf8');
@@ -135,7 +135,9 @@ test('a Patroni that lacks an etcd server', async () => {
   expectExit(await runScript('re-add-host-1', '--apply', '--database', 'db1'), 0, ok);
 });
 
-test('a copy that waits for an open transaction names its session', async () => {
+test('a copy that waits for an open transaction names its session', {
+  tags: ['exhaustive'],
+}, async () => {
   const { startLoad, waitUntil, sql, call, cluster } = await startDatabase();
   startLoad('n1', 'INSERT INTO t VALUES (1); SELECT pg_sleep(300);');
   const session = "FROM pg_stat_activity WHERE wait_event = 'PgSleep'";
@@ -153,7 +155,9 @@ test('a copy that waits for an open transaction names its session', async () => 
   );
 });
 
-test('a delayed replica says so, and is promoted only by its name', async () => {
+test('a delayed replica says so, and is promoted only by its name', {
+  tags: ['exhaustive'],
+}, async () => {
   const { addReplica, sql, waitUntil, stop, call } = await startDatabase();
   addReplica("recovery_min_apply_delay = '8h'");
   sql('n1', 'INSERT INTO t VALUES (1)');

@@ -67,7 +67,9 @@ test('a commit is redundant if its node has the original, or if it is housekeepi
   expect(await probeAfter(() => applyOriginal(3)), 'the node is down').toBe('replicated');
 });
 
-test('the primary says where a diverged instance has left its history', async () => {
+test('the primary says where a diverged instance has left its history', {
+  tags: ['exhaustive'],
+}, async () => {
   const {
     sql,
     run,

@@ -22,7 +22,9 @@ async function startTickets() {
   };
 }
 
-test('a rebuilt node publishes its sequence again, from past the keys that another node has used since', async () => {
+test('a rebuilt node publishes its sequence again, from past the keys that another node has used since', {
+  tags: ['exhaustive'],
+}, async () => {
   const { sql, replicate, rebuild, verify, backUp, complete, positionOn } = await startTickets();
   await backUp();
   await rebuild('n1');
@@ -35,7 +37,9 @@ test('a rebuilt node publishes its sequence again, from past the keys that anoth
   expectExit(await verify(), 0, /db1 +ok/u);
 });
 
-test('a rebuilt subscriber continues after the published sequence, and what cannot be restored is a finding', async () => {
+test('a rebuilt subscriber continues after the published sequence, and what cannot be restored is a finding', {
+  tags: ['exhaustive'],
+}, async () => {
   const { sql, rebuild, verify, backUp, complete, positionOn } = await startTickets();
   sql(
     'n2',
@@ -70,7 +74,9 @@ test('without a backup, a sequence that is no longer published is a finding', {
   expectExit(await complete('n1'), 0, 'no node replicates the sequence public.tickets_id_seq');
 });
 
-test('a database without Spock is restored, opened and verified without a rejected statement', async () => {
+test('a database without Spock is restored, opened and verified without a rejected statement', {
+  tags: ['exhaustive'],
+}, async () => {
   const { cluster, sql, runScript, verify, loseInstanceData } = await startNodes('n2');
   const { hosts, database } = cluster;
   sql(

@@ -23,7 +23,9 @@ async function expectQuestion(site: Site) {
   expect(output).not.toContain(accepted);
 }
 
-test('an accepted row may be cleaned up, but no other row takes its place', async () => {
+test('an accepted row may be cleaned up, but no other row takes its place', {
+  tags: ['exhaustive'],
+}, async () => {
   const site = await startSurvivors(orders);
   site.onlyOn('n2', "INSERT INTO orders VALUES (1, 'test'), (2, 'test')");
   await leaveDifference(site);

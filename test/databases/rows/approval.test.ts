@@ -65,7 +65,9 @@ test('verification and an addition ask too, and a terminal can answer', {
   site.expectEqual('orders');
 });
 
-test('the ID of a plan does not approve the rows of a later loss', async () => {
+test('the ID of a plan does not approve the rows of a later loss', {
+  tags: ['exhaustive'],
+}, async () => {
   const site = await startSurvivors(orders);
   await site.loseN3();
   expectExit(await site.removeN3(), 0);

@@ -27,7 +27,7 @@ async function crossDeposits({ delay, commit }: Site): Promise<void> {
 const sellWithEachSyncEvent = `ALTER FUNCTION spock.sync_event RENAME TO emit_sync_event;
   CREATE FUNCTION spock.sync_event() RETURNS pg_lsn BEGIN ATOMIC ${sale} SELECT spock.emit_sync_event(); END`;
 
-test('a row that a node lacks is named, however busy it is', async () => {
+test('a row that a node lacks is named, however busy it is', { tags: ['exhaustive'] }, async () => {
   const { onlyOn, verifyWith } = await startSurvivors(bank);
   onlyOn('n2', 'DELETE FROM stock');
   onlyOn('n1', sellWithEachSyncEvent);

@@ -25,7 +25,9 @@ function fill({ onlyOn }: Site, rows: number): void {
     onlyOn(node, `INSERT INTO orders SELECT n, n FROM generate_series(1, ${rows}) AS n`);
 }
 
-test('verification reads no table unless a node has missed something, and says so', async () => {
+test('verification reads no table unless a node has missed something, and says so', {
+  tags: ['exhaustive'],
+}, async () => {
   const site = await startSurvivors(orders);
   site.onlyOn('n1', 'INSERT INTO orders VALUES (1)');
   expectExit(await site.verify(), 0, /db1 +ok/u, 'no rows were compared', '--compare db1');
@@ -236,7 +238,9 @@ test(
   },
 );
 
-test('a schema change that reached one survivor is named, until it is made or approved', async () => {
+test('a schema change that reached one survivor is named, until it is made or approved', {
+  tags: ['exhaustive'],
+}, async () => {
   const { loseN3, removeN3, verify, verifyWith, onlyOn } = await startSurvivors(
     `CREATE TABLE customers (id int PRIMARY KEY, name varchar(10)); CREATE TYPE public.state AS ENUM ('new')`,
   );

@@ -18,7 +18,9 @@ const accounts = `CREATE TABLE accounts (id int PRIMARY KEY, balance int NOT NUL
 const deposit = (amount: number) => `UPDATE accounts SET balance = balance + ${amount}`;
 const withSpock = test.runIf(hasSpock);
 
-test('if the node that is ahead has discarded a commit, every table of either is a question', async () => {
+test('if the node that is ahead has discarded a commit, every table of either is a question', {
+  tags: ['exhaustive'],
+}, async () => {
   const { loseN3, discardChange, removeN3, verify, rowsOf } = await startSurvivors(
     `${orders}; ${sessions}; CREATE TABLE audit (id int)`,
   );

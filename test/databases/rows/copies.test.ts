@@ -15,7 +15,9 @@ async function startCopy(state: 'closed' | 'open') {
   return site;
 }
 
-test('an open copy is repaired only on approval, and only in the rows that were shown', async () => {
+test('an open copy is repaired only on approval, and only in the rows that were shown', {
+  tags: ['exhaustive'],
+}, async () => {
   const site = await startCopy('open');
   const addition = await site.call(
     're-add-host-1',

@@ -51,7 +51,9 @@ async function interruptTransaction({ sql, commit, lock, rowsOf }: Site, { skip 
   );
 }
 
-test('a transaction that a broken connection has cost is repaired, and an undo lasts', async (context) => {
+test('a transaction that a broken connection has cost is repaired, and an undo lasts', {
+  tags: ['exhaustive'],
+}, async (context) => {
   const site = await startSurvivors(shop);
   const { verify, repair, rowsOf } = site;
   beginIncident(site);
@@ -122,7 +124,7 @@ test.runIf(hasSpock)('Spock applies the TRUNCATE of a transaction that it discar
   expect([rowsOf('n2', 'audit'), rowsOf('n2', 'orders')]).toEqual(['', '']);
 });
 
-test('a discard from before any loss proves nothing', async () => {
+test('a discard from before any loss proves nothing', { tags: ['exhaustive'] }, async () => {
   const { commit, onlyOn, discard, verify, sql } = await startSurvivors(orders);
   await commit('n1', 'INSERT INTO orders VALUES (5000)');
   onlyOn('n2', 'INSERT INTO orders SELECT generate_series(1, 1000)');

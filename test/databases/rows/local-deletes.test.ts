@@ -57,7 +57,9 @@ test('a row whose key changes only on the complete node stays too', {
   expect(site.rowsOf('n2', 'orders')).toBe('(1,new) (9,old)');
 });
 
-test('an approved insert does not allow the delete of a row that the repair has only updated', async () => {
+test('an approved insert does not allow the delete of a row that the repair has only updated', {
+  tags: ['exhaustive'],
+}, async () => {
   const site = await startSurvivors(orders);
   const result = await repairDuring(
     site,

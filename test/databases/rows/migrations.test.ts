@@ -7,7 +7,9 @@ import { startSurvivors } from './survivors.ts';
 
 const orders = 'CREATE TABLE orders (id int PRIMARY KEY, amount int, state varchar(10))';
 
-test('a node that has missed a schema change is not ok until that is accepted, even if the schemas look equal', async () => {
+test('a node that has missed a schema change is not ok until that is accepted, even if the schemas look equal', {
+  tags: ['exhaustive'],
+}, async () => {
   const { loseN3, removeN3, verify, verifyWith } = await startSurvivors(orders);
   await loseN3('ALTER TABLE orders SET (fillfactor = 50)');
   const warning = 'n2 has missed schema changes of n3';

@@ -12,7 +12,9 @@ const shop = `CREATE TABLE orders (id int PRIMARY KEY) PARTITION BY HASH (id);
   CREATE TABLE lines (id int PRIMARY KEY, order_id bigint REFERENCES orders, quantity int)`;
 const orphans = 'SELECT count(*) FROM lines WHERE order_id NOT IN (TABLE orders)';
 
-test('a table with an untested feature is a question, which shows its keys but logs none', async () => {
+test('a table with an untested feature is a question, which shows its keys but logs none', {
+  tags: ['exhaustive'],
+}, async () => {
   const { commit, loseN3, removeN3, sql, read, cluster, rowsOf } = await startSurvivors(
     `CREATE TABLE accounts (id text PRIMARY KEY, balance int NOT NULL); ${declareDelta('accounts', 'balance')};
     CREATE TABLE seats (place int UNIQUE DEFERRABLE)`,

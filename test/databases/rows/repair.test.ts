@@ -290,7 +290,9 @@ test('a site can forbid repairs, with an option or in the inventory, and still v
   expectExit(await verifyWith('--compare db1'), 0, 'compared 2 of its 2', 'the nodes agree');
 });
 
-test('with --ask, verification has a plan applied only after the operator has typed yes', async () => {
+test('with --ask, verification has a plan applied only after the operator has typed yes', {
+  tags: ['exhaustive'],
+}, async () => {
   const { loseN3, removeN3, onlyOn, verifyWith, rowsOf, expectEqual } =
     await startSurvivors(orders);
   await loseN3();
@@ -304,7 +306,9 @@ test('with --ask, verification has a plan applied only after the operator has ty
   expectEqual('orders');
 });
 
-test("no function of a table's owner runs as a superuser, even one that resets its role", async () => {
+test("no function of a table's owner runs as a superuser, even one that resets its role", {
+  tags: ['exhaustive'],
+}, async () => {
   const site = await startSurvivors('');
   for (const node of ['n1', 'n2', 'n3'] as const)
     site.onlyOn(
@@ -362,7 +366,9 @@ test('rows that were applied twice are deleted, but not those that only look ali
   expectExit(await verify(), 0, 'no rows were compared');
 });
 
-test('a loss that a promotion has recorded is repaired by verification, and then forgotten', async () => {
+test('a loss that a promotion has recorded is repaired by verification, and then forgotten', {
+  tags: ['exhaustive'],
+}, async () => {
   const { applyFrom, verify, cluster, rowsOf } = await startSurvivors(orders);
   for (const node of ['n1', 'n3'] as const) {
     applyFrom('n2', node, 1, "INSERT INTO orders VALUES (1, 'before the loss')");
@@ -526,7 +532,9 @@ test('a repair yields to an application that it would deadlock with', {
   expectEqual('orders', 'queue');
 });
 
-test('a node that an abandoned rebuild has left read-only is not ok', async () => {
+test('a node that an abandoned rebuild has left read-only is not ok', {
+  tags: ['exhaustive'],
+}, async () => {
   const { call, verify, followAdvice } = await startSurvivors(orders);
   expectExit(await call('remove-host-3', 'load_databases; set_read_only db1 db1-n2-n2 on'), 0);
   const result = await verify();

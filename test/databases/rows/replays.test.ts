@@ -56,17 +56,21 @@ test.runIf(hasSpock).each([
 test.each([
   ['this recovery', 'run'],
   ['an earlier recovery', 'acme-1'],
-])('a replay during %s is found after a second crash', async (_, recovery) => {
-  const site = await startSurvivors(schema);
-  const replay = commitOnN3(site);
-  site.write(`plan-recovery/${recovery}/id`);
-  crashN2(site);
-  replay();
-  site.sql('n2', 'SELECT pg_sleep(2)');
-  await site.commit('n2', 'INSERT INTO orders VALUES (1)');
-  crashN2(site);
-  await expectRepair(site);
-});
+])(
+  'a replay during %s is found after a second crash',
+  { tags: ['exhaustive'] },
+  async (_, recovery) => {
+    const site = await startSurvivors(schema);
+    const replay = commitOnN3(site);
+    site.write(`plan-recovery/${recovery}/id`);
+    crashN2(site);
+    replay();
+    site.sql('n2', 'SELECT pg_sleep(2)');
+    await site.commit('n2', 'INSERT INTO orders VALUES (1)');
+    crashN2(site);
+    await expectRepair(site);
+  },
+);
 
 test("a replay is found although its origin's clock is ahead by more than the downtime", {
   tags: ['exhaustive'],
@@ -80,7 +84,9 @@ test("a replay is found although its origin's clock is ahead by more than the do
   await expectRepair(site);
 });
 
-test('an incident includes the recoveries of the day before this one, however late it is verified', async () => {
+test('an incident includes the recoveries of the day before this one, however late it is verified', {
+  tags: ['exhaustive'],
+}, async () => {
   const { write, directory, call } = await startSurvivors(schema);
   for (const [recovery, hours] of Object.entries({ 'acme-1': 100, 'acme-2': 70, run: 50 })) {
     const began = Date.now() / 1000 - hours * 3600;

@@ -29,7 +29,9 @@ const compare = (site: Site, ...ids: readonly string[]) =>
 
 const findN1 = ({ output }: { output: string }) => findChoice(output, 'n1 is right');
 
-test('a used ID deletes neither another row nor the same row again', async () => {
+test('a used ID deletes neither another row nor the same row again', {
+  tags: ['exhaustive'],
+}, async () => {
   const site = await startSurvivors(orders);
   site.onlyOn('n2', 'INSERT INTO orders VALUES (1)');
   const id = findN1(await compare(site));
@@ -67,7 +69,9 @@ test('after --undo, the same plan needs a new ID, which the script offers', {
   expectExit(await compare(site, id, findN1(repeated)), 0, 'on n2 (1 insert)');
 });
 
-test('neither a dry run nor an interrupted repair uses an ID up', async () => {
+test('neither a dry run nor an interrupted repair uses an ID up', {
+  tags: ['exhaustive'],
+}, async () => {
   const site = await startSurvivors(orders);
   site.onlyOn('n2', 'INSERT INTO orders VALUES (1)');
   const id = findN1(await compare(site));

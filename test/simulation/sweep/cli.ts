@@ -32,6 +32,7 @@ const { values: options } = parseArgs({
     worlds: { type: 'string', default: '' },
     sites: { type: 'string', default: '' },
     percent: { type: 'string', default: '100' },
+    sample: { type: 'boolean', default: false },
     seed: { type: 'string', default: '1' },
     lane: { type: 'string', default: '1/1' },
   },
@@ -48,6 +49,8 @@ const struckSites = new Set<string>();
 /** A failure there has ended its script. The others are struck again wherever the right answer is a bad one. */
 const fatalSites = new Set<string>();
 const failedSites = new Set<string>();
+/** With --sample, each world gets one fault, at a site that none of the worlds before it has reached. */
+const sitesOfEarlierWorlds = new Set<string>();
 let runs = 0;
 
 async function runTwice(world: World, start: Start): Promise<Outcome> {
@@ -108,7 +111,8 @@ async function strike(
 
 async function sweepStart(world: World, start: Start): Promise<void> {
   const done = start.isBadNews ? fatalSites : struckSites;
-  const isDue = (site: string) => isChosen(site) && !done.has(site);
+  const isDue = (site: string) =>
+    isChosen(site) && !done.has(site) && !sitesOfEarlierWorlds.has(site);
   noteReached(start.sites ?? []);
   if (start.sites?.some(isDue) === false) return;
   restoreWorld(start);
@@ -116,7 +120,8 @@ async function sweepStart(world: World, start: Start): Promise<void> {
   if (start.expected?.test(usual.output) === false)
     throw new Error(`${start.title} does not print ${start.expected}:\n${usual.output}`);
   noteReached(readReachedSites());
-  const sites = readReachedSites().filter(isDue);
+  const due = readReachedSites().filter(isDue);
+  const sites = options.sample ? due.splice(below(start.title, due.length), 1) : due;
   const reruns = new Set<string>();
   const began = Date.now();
   for (const site of sites) {
@@ -136,7 +141,13 @@ async function sweepStart(world: World, start: Start): Promise<void> {
 
 mkdirSync(transcripts, { recursive: true });
 for (const world of worlds.filter(({ name }) => new RegExp(options.worlds, 'u').test(name))) {
-  for (const start of await playRecovery(world)) await sweepStart(world, start);
+  const [starts, struckBefore] = [await playRecovery(world), struckSites.size];
+  for (const start of starts) {
+    if (!options.sample || struckSites.size === struckBefore) await sweepStart(world, start);
+  }
+  if (!options.sample) continue;
+  if (struckSites.size === struckBefore) throw new Error(`no fault has struck in ${world.name}`);
+  for (const site of starts.flatMap(({ sites = [] }) => sites)) sitesOfEarlierWorlds.add(site);
 }
 if (lane === 1) reportCoverage(`${transcripts}/unreached.txt`);
 const failed = failedSites.size;

@@ -1,0 +1,6 @@
+# systemd needs no recovery of its own, so it adds no script, step or effect.
+
+def entry_role: empty;
+def describe_new_cluster: empty;
+def join_effects($recovery_host): empty;
+def orchestrator_subject: empty;
