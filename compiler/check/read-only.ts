@@ -118,16 +118,18 @@ export function findChangesOutsideCore(
     const key = [identify(callee), isReadOnly, mayChange, ...parameters].join(' ');
     if (checkedCalls.has(key)) return;
     checkedCalls.add(key).add(identify(callee));
-    if (!mayChange) refuseWritingSql(callee);
     const chain = mayChange || caller === topLevel ? name : `${caller.name} > ${name}`;
-    checkCode({ name: chain, mayChange }, listStepsOfFunction(callee.text), parameters);
+    const inner = { name: chain, mayChange };
+    if (!mayChange) refuseWritingSql(inner, callee);
+    checkCode(inner, listStepsOfFunction(callee.text), parameters);
   }
 
   /** A session of Postgres is read-only unless it is given such SQL. See the bash function query_with_timeout. */
-  function refuseWritingSql({ name, words }: BashFunction): void {
-    for (const word of words) {
-      if (word !== name && core.get(word) === 'writing SQL') changes.add(`${name}: ${word}`);
-    }
+  function refuseWritingSql(caller: Caller, { name, words, text }: BashFunction): void {
+    if (core.get(name) === 'writing SQL') return; // whoever uses it is judged
+    const named = words.values().filter((word) => core.get(word) === 'writing SQL');
+    const inline = text.match(/\/\* writes \*\/|READ WRITE/gu) ?? [];
+    for (const sql of [...named, ...inline]) refuse(caller, [sql]);
   }
 
   const outsideFunctions = parseOutline(ownCode).filter(({ kind }) => kind !== 'function');

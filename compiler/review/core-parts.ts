@@ -86,10 +86,8 @@ function readCore({ paths: [path = ''], text: script }: ScriptKind, expected: re
     expected,
   );
   const select = (names: Iterable<string>): readonly CoreFunction[] =>
-    [...names].flatMap((name) => {
-      return core.has(name)
-        ? { name, text: texts.get(name) ?? '', path, isOwn: !shared.has(name) }
-        : [];
-    });
+    [...names]
+      .filter((name) => core.has(name))
+      .map((name) => ({ name, text: texts.get(name) ?? '', path, isOwn: !shared.has(name) }));
   return { usual: select(usual), all: select(texts.keys()) };
 }

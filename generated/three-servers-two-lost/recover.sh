@@ -2362,7 +2362,7 @@ jq_print_next_step() {
       | def is_here: .host == $state.host;
 
         # Hosts return in any order, so another host'\''s script may be pending although this run has passed it.
-        def may_be_revisited: $state.cluster.api == "up" and (is_here or is_phase or IN(.role; entry_role) | not);
+        def may_be_revisited: $state.cluster.api == "up" and (is_here or is_phase or (.role | IN(entry_role)) | not);
         # A machine without a login cannot read which hosts the operator has given up, so it sends nobody to a third host.
         def is_out_of_sight: ($state.cluster | .api == "up" and .etcd == "unasked") and (is_here or .host == $state.recovery_host | not);
         def is_due: .is_needed and (.index >= $run.position or may_be_revisited) and (is_out_of_sight | not);
@@ -3114,14 +3114,14 @@ notify_heartbeat() {
 # Prints a line of JSON: an object with a string for each argument, which has the form NAME=VALUE. The JSON is built by
 # hand, because starting jq would take longer than writing that line to disk.
 format_json_object() {
-  local field value pairs=''
+  local field value json=''
   for field in "$@"; do
     value="${field#*=}"
     value="${value//\\/\\\\}"
     value="${value//\"/\\\"}"
-    pairs+=",\"${field%%=*}\":\"${value//[[:cntrl:]]/ }\""
+    json+=",\"${field%%=*}\":\"${value//[[:cntrl:]]/ }\""
   done
-  printf '{%s}\n' "${pairs#,}"
+  printf '{%s}\n' "${json#,}"
 }
 
 # == lists.sh

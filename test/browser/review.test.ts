@@ -69,7 +69,7 @@ test.each([1920, 1280, 400])(
     const place = await change.boundingBox();
     await change.click();
     expect(await panel.locator('header').textContent()).toContain(
-      'Swarm: restoring quorum, on the usual path',
+      'Core: Restoring quorum',
     );
     expect(await page.locator('mark:target').textContent()).toMatch(
       /^ +# Irreversible: docker swarm init/u,

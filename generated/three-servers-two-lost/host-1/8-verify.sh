@@ -1060,7 +1060,7 @@ SQL
 
 # Runs statements in one session on an instance. The arguments are a time limit, a database id, the instance, and the
 # database's name in Postgres. The compiler begins each SQL file that has a `Writes:` comment with /* writes */.
-# Trusted: Postgres refuses to write unless a statement has that mark, and only the core may use those files.
+# Trusted: Postgres refuses to write unless a statement has that mark, which only the core may use.
 query_with_timeout() {
   local settings="${SQL_CONFIGURE_SESSION}" statements=("${@:5}")
   if [[ "${statements[*]}" != *'/* writes */'* ]]; then settings+='SET SESSION CHARACTERISTICS AS TRANSACTION READ ONLY'; fi
@@ -2546,14 +2546,14 @@ notify_heartbeat() {
 # Prints a line of JSON: an object with a string for each argument, which has the form NAME=VALUE. The JSON is built by
 # hand, because starting jq would take longer than writing that line to disk.
 format_json_object() {
-  local field value pairs=''
+  local field value json=''
   for field in "$@"; do
     value="${field#*=}"
     value="${value//\\/\\\\}"
     value="${value//\"/\\\"}"
-    pairs+=",\"${field%%=*}\":\"${value//[[:cntrl:]]/ }\""
+    json+=",\"${field%%=*}\":\"${value//[[:cntrl:]]/ }\""
   done
-  printf '{%s}\n' "${pairs#,}"
+  printf '{%s}\n' "${json#,}"
 }
 
 # == lists.sh
@@ -4070,18 +4070,18 @@ get_spec_before_update() {
 # Checks a Docker command that has reported a failure. Prints `done` if it has taken effect anyway, or `repeatable` if
 # it may be run again.
 probe_docker_command_effect() {
-  local spec_before="$1" command="${*:2}" target="${*: -1}"
+  local spec_before="$1" command_line="${*:2}" target="${*: -1}"
   local is_done='false' name
   if [[ -n "${spec_before}" ]]; then
     is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old') || return
-  elif [[ "${command}" == 'swarm leave '* ]]; then
+  elif [[ "${command_line}" == 'swarm leave '* ]]; then
     is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"') || return
-  elif [[ "${command}" =~ ^node\ update\ --label-rm\ ([^ ]+) ]]; then
+  elif [[ "${command_line}" =~ ^node\ update\ --label-rm\ ([^ ]+) ]]; then
     name="${BASH_REMATCH[1]}"
     is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null') || return
-  elif [[ "${command}" =~ ^service\ create\ .*--name\ ([^ ]+) ]]; then
+  elif [[ "${command_line}" =~ ^service\ create\ .*--name\ ([^ ]+) ]]; then
     is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false) || return
-  elif [[ "${command}" == 'service rm '* ]]; then
+  elif [[ "${command_line}" == 'service rm '* ]]; then
     is_done=$(probe_service_existence "${target}" false true) || return
   fi
   case "${is_done}" in

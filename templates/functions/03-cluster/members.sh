@@ -126,8 +126,8 @@ describe_server() {
 # Prints the other servers that were in the given state when they were last probed.
 get_other_servers_in_state() {
   local state="$1"
-  local host
-  for host in "${OTHER_SERVERS[@]}"; do
-    if [[ "${STATE_OF["${host}"]:-}" == "${state}" ]]; then echo "${host}"; fi
+  local other
+  for other in "${OTHER_SERVERS[@]}"; do
+    if [[ "${STATE_OF["${other}"]:-}" == "${state}" ]]; then echo "${other}"; fi
   done | paste -sd ' '
 }

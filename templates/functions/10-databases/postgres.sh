@@ -23,7 +23,7 @@ query_with_reconnect() {
 
 # Runs statements in one session on an instance. The arguments are a time limit, a database id, the instance, and the
 # database's name in Postgres. The compiler begins each SQL file that has a `Writes:` comment with /* writes */.
-# Trusted: Postgres refuses to write unless a statement has that mark, and only the core may use those files.
+# Trusted: Postgres refuses to write unless a statement has that mark, which only the core may use.
 query_with_timeout() {
   local settings="${SQL_CONFIGURE_SESSION}" statements=("${@:5}")
   if [[ "${statements[*]}" != *'/* writes */'* ]]; then settings+='SET SESSION CHARACTERISTICS AS TRANSACTION READ ONLY'; fi

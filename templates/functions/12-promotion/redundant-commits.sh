@@ -11,16 +11,16 @@
 # arguments tell pg_waldump which WAL of the instance has these transactions.
 omit_housekeeping() {
   local instance="$1" name="$2" commits="$3" directory="$4" wal_range=("${@:5}")
-  local scope primary files='' housekeeping
+  local scope primary progress_files='' housekeeping
   scope=$(jq -r .scope <<<"${instance}")
   primary=$(list_patroni_leaders "${scope}/")
   if [[ -n "${primary}" ]]; then
-    files=$(ask_instance "${scope%%:*}" "${primary}" "${name}" "${SQL_LIST_PROGRESS_FILES}" \
-      | jq -r 'join(" ")') || files=''
+    progress_files=$(ask_instance "${scope%%:*}" "${primary}" "${name}" "${SQL_LIST_PROGRESS_FILES}" \
+      | jq -r 'join(" ")') || progress_files=''
   fi
   # pg_waldump fails at the end of the WAL. If it fails earlier, fewer commits are omitted, which is safe.
   housekeeping=$({ read_wal "${instance}" "${directory}" "${wal_range[@]}" 2>/dev/null || true; } \
-    | list_housekeeping_commits "${files}")
+    | list_housekeeping_commits "${progress_files}")
   awk 'NR == FNR { is_omitted[$0] = 1; next } !($0 in is_omitted)' /dev/fd/4 - 4<<<"${housekeeping}" <<<"${commits}"
 }
 

@@ -11,23 +11,23 @@ require_no_instance_mount_points() {
 
 # Exits if any of the given instance directories is a mount point, which cannot be renamed.
 exit_if_any_is_mount_point() {
-  local status="$1" directories="$2"
+  local status="$1" directory_list="$2"
   local directory
   while IFS= read -r directory; do
     if [[ -n "${directory}" ]] && is_mount_point "${directory}"; then
       die "${status}" "${directory} contains a dropped database instance, and is a mount point" \
         'unmount it and remove the empty directory, then run this script again'
     fi
-  done <<<"${directories}"
+  done <<<"${directory_list}"
 }
 
 # Tells the operator, for the confirmation prompt, that the data of these dropped instances will be set aside.
 announce_instances_set_aside() {
-  local directories="$1"
+  local directory_list="$1"
   local directory
   while IFS= read -r directory && [[ -n "${directory}" ]]; do
     announce_planned_effect "${directory##*/}" set-aside 'has been dropped. Its data here is set aside, not deleted'
-  done <<<"${directories}"
+  done <<<"${directory_list}"
 }
 
 # Tells the operator what happens when this host joins the cluster as a new host. The cluster lists no instances on such

@@ -74,12 +74,13 @@ read_node_metadata() {
 
 # Runs SQL on the primary of the node `target`. The argument `node` names the rebuilt node, whose metadata file lists
 # the primaries. The time limit is long, because refreshing a view or restoring a sequence is slow.
+# Changes for its caller: whatever the SQL changes.
 run_sql_on_node() {
   local database="$1" node="$2" target="$3" sql="$4"
   local name instance
   name=$(jq -r .spec.database_name "${SCRATCH}/completion.json") || return
   instance=$(read_node_metadata "${node}" ".metadata[\"${target}\"].instance") || return
-  run query_with_timeout "${DEADLINE_TRANSFER}" "${database}" "${instance}" "${name}" "${sql}" </dev/null
+  run query_with_timeout "${DEADLINE_TRANSFER}" "${database}" "${instance}" "${name}" "/* writes */ ${sql}" </dev/null
 }
 
 # Marks a node as rebuilt, if etcd has no saved replication metadata for it. The mark is a placeholder entry in that

@@ -22,7 +22,7 @@ def next_step:
   | def is_here: .host == $state.host;
 
     # Hosts return in any order, so another host's script may be pending although this run has passed it.
-    def may_be_revisited: $state.cluster.api == "up" and (is_here or is_phase or IN(.role; entry_role) | not);
+    def may_be_revisited: $state.cluster.api == "up" and (is_here or is_phase or (.role | IN(entry_role)) | not);
     # A machine without a login cannot read which hosts the operator has given up, so it sends nobody to a third host.
     def is_out_of_sight: ($state.cluster | .api == "up" and .etcd == "unasked") and (is_here or .host == $state.recovery_host | not);
     def is_due: .is_needed and (.index >= $run.position or may_be_revisited) and (is_out_of_sight | not);

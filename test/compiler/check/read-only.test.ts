@@ -55,6 +55,8 @@ test.each([
   ['api_request 1 -XPUT url', '-XPUT'],
   // Postgres
   ['query_instance a b c "${SQL_REFUSE_WRITES}"', 'SQL_REFUSE_WRITES'],
+  ["query_instance a b c '/* writes */ DROP TABLE t'", '/* writes */'],
+  ["query_instance a b c 'BEGIN READ WRITE; DROP TABLE t'", 'READ WRITE'],
   ["run_psql 1 a b c 'DROP TABLE t'", 'docker exec'],
   // What the analysis assumes
   ['SCRATCH=/data', 'SCRATCH=/data'],

@@ -34,6 +34,7 @@ spock.enable_ddl_replication = on
 spock.include_ddl_repset = on
 spock.allow_ddl_from_functions = on
 spock.save_resolutions = on
+spock.failover_slots_database = app
 spock.conflict_resolution = last_update_wins
 wal_sender_timeout = 5s # as in the Control Plane: an idle subscriber records its progress only when asked to reply
 max_worker_processes = 16`;

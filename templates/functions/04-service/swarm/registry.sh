@@ -49,6 +49,6 @@ switch_service_to_image_tag() {
 # is not a version, as with "latest", the operator has to check the version and tag the image.
 print_image_tagging_advice() {
   local service="$1"
-  local command="docker service update --detach --no-resolve-image --image NAME:VERSION ${service}"
-  echo "make sure that the loaded image has the cluster's version, tag it as NAME:VERSION, and run on a manager: ${command}"
+  local update_command="docker service update --detach --no-resolve-image --image NAME:VERSION ${service}"
+  echo "make sure that the loaded image has the cluster's version, tag it as NAME:VERSION, and run on a manager: ${update_command}"
 }
