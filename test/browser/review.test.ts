@@ -68,9 +68,7 @@ test.each([1920, 1280, 400])(
     await change.scrollIntoViewIfNeeded();
     const place = await change.boundingBox();
     await change.click();
-    expect(await panel.locator('header').textContent()).toContain(
-      'Core: Restoring quorum',
-    );
+    expect(await panel.locator('header').textContent()).toContain('Core: Restoring quorum');
     expect(await page.locator('mark:target').textContent()).toMatch(
       /^ +# Irreversible: docker swarm init/u,
     );
@@ -125,22 +123,26 @@ test.each([
   ['three-servers-two-lost', 3],
   ['total-loss', 3],
   ['systemd', 3],
-])('the usual changes of %s print on %i pages', async (example, sheets) => {
-  const page = await open('AUDIT.html', await bundleOf(example));
-  await page
-    .getByRole('heading', { name: 'Further changes' })
-    .first()
-    .evaluate((heading) => {
-      while (heading.nextSibling !== null) heading.nextSibling.remove();
+])(
+  'the usual changes of %s print on %i pages',
+  { tags: ['exhaustive'] },
+  async (example, sheets) => {
+    const page = await open('AUDIT.html', await bundleOf(example));
+    await page
+      .getByRole('heading', { name: 'Further changes' })
+      .first()
+      .evaluate((heading) => {
+        while (heading.nextSibling !== null) heading.nextSibling.remove();
+      });
+    await page.locator('#restoring-quorum').evaluate((heading) => {
+      while (heading.previousSibling !== null) heading.previousSibling.remove();
+      heading.closest('main')?.replaceChildren(...(heading.parentElement?.childNodes ?? []));
     });
-  await page.locator('#restoring-quorum').evaluate((heading) => {
-    while (heading.previousSibling !== null) heading.previousSibling.remove();
-    heading.closest('main')?.replaceChildren(...(heading.parentElement?.childNodes ?? []));
-  });
-  for (const format of ['A4', 'Letter']) {
-    expect(await countSheets(page, format)).toBeLessThanOrEqual(sheets);
-  }
-});
+    for (const format of ['A4', 'Letter']) {
+      expect(await countSheets(page, format)).toBeLessThanOrEqual(sheets);
+    }
+  },
+);
 
 test("the cluster's review prints on four pages", async () => {
   expect(await countSheets(await open('REVIEW.html', three), 'A4')).toBeLessThanOrEqual(4);
@@ -148,25 +150,32 @@ test("the cluster's review prints on four pages", async () => {
 
 test.each(pages)(
   'no list of %s mixes bullets with checkboxes, which would hide the bullets',
+  { tags: ['exhaustive'] },
   async (name) => {
     const page = await open(name, three);
     expect(await page.locator('ul:has(> .box) > :not(.box), .box p').count()).toBe(0);
   },
 );
 
-test.each([1920, 1280])('at %i pixels, a line of 120 columns does not wrap', async (width) => {
-  const page = await open('AUDIT.html', three, width);
-  await page
-    .getByRole('link', { name: /^docker kill/u })
-    .first()
-    .click();
-  const heights = await page
-    .locator('aside section:visible pre > *')
-    .evaluateAll((lines) =>
-      lines.filter(({ textContent }) => textContent.length <= 120).map((line) => line.clientHeight),
-    );
-  expect(Math.max(...heights)).toBeLessThan(1.5 * Math.min(...heights));
-});
+test.each([1920, 1280])(
+  'at %i pixels, a line of 120 columns does not wrap',
+  { tags: ['exhaustive'] },
+  async (width) => {
+    const page = await open('AUDIT.html', three, width);
+    await page
+      .getByRole('link', { name: /^docker kill/u })
+      .first()
+      .click();
+    const heights = await page
+      .locator('aside section:visible pre > *')
+      .evaluateAll((lines) =>
+        lines
+          .filter(({ textContent }) => textContent.length <= 120)
+          .map((line) => line.clientHeight),
+      );
+    expect(Math.max(...heights)).toBeLessThan(1.5 * Math.min(...heights));
+  },
+);
 
 test('it is accessible with code open', { tags: ['exhaustive'] }, async () => {
   const page = await open('AUDIT.html', three);

@@ -37,18 +37,22 @@ test('a person who rules the partition out is told what that has cost', async ()
 test.each([
   [2, []],
   [4, ['--lost', 'host-3,host-4']],
-])('of %i servers, half cannot fail over behind a partition', async (count, options) => {
-  const folder = mkdtempSync(join(tmpdir(), 'drill-partition-'));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
-  const hosts = Array.from({ length: count }, (_, index) => ({
-    id: `host-${index + 1}`,
-    addresses: [`192.168.104.${index + 1}`],
-    mode: 'server',
-  }));
-  const inventory = join(folder, 'inventory.json');
-  writeFileSync(inventory, JSON.stringify({ cluster: 'acme', hosts }));
-  expect(await drill(inventory, '--play', '--situation', 'partition', ...options)).toMatchObject({
-    exitCode: 2,
-    stderr: expect.stringContaining('a partition needs a majority on its other side'),
-  });
-});
+])(
+  'of %i servers, half cannot fail over behind a partition',
+  { tags: ['exhaustive'] },
+  async (count, options) => {
+    const folder = mkdtempSync(join(tmpdir(), 'drill-partition-'));
+    onTestFinished(() => rmSync(folder, { recursive: true }));
+    const hosts = Array.from({ length: count }, (_, index) => ({
+      id: `host-${index + 1}`,
+      addresses: [`192.168.104.${index + 1}`],
+      mode: 'server',
+    }));
+    const inventory = join(folder, 'inventory.json');
+    writeFileSync(inventory, JSON.stringify({ cluster: 'acme', hosts }));
+    expect(await drill(inventory, '--play', '--situation', 'partition', ...options)).toMatchObject({
+      exitCode: 2,
+      stderr: expect.stringContaining('a partition needs a majority on its other side'),
+    });
+  },
+);

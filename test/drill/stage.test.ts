@@ -28,7 +28,9 @@ async function stage(hostCount: number, settings: object = {}) {
   return { hosts, plan: bundle.plan };
 }
 
-test('the sample database of a large cluster runs on the servers and on ten client hosts', async () => {
+test('the sample database of a large cluster runs on the servers and on ten client hosts', {
+  tags: ['exhaustive'],
+}, async () => {
   const { hosts } = await stage(20);
 
   const { instances } = JSON.parse(readWorld('state/database/app.json'));

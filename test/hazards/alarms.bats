@@ -59,6 +59,7 @@ back_up_during_alarm() {
   assert_not_ran 'docker (swarm init|service scale)'
 }
 
+# bats test_tags=exhaustive
 @test "a CORRUPT alarm about a lost member is disarmed" {
   build_world "${three}"
   set_state alarms 'memberID:3 alarm:CORRUPT'

@@ -28,6 +28,7 @@ setup() {
   TOOLS="${GENERATED}/${three}/tools/amd64"
 }
 
+# bats test_tags=exhaustive
 @test "the scripts and recover.sh work with the bundled tools alone" {
   local name
   for name in etcd etcdctl etcdutl jq; do uninstall "${name}"; done

@@ -65,6 +65,7 @@ issue_certificate() {
   refused 78 'failed: tls: failed to verify certificate' "${reattach}"
 }
 
+# bats test_tags=exhaustive
 @test "a backup that fails on a bad certificate prints the command that puts the good one back" {
   local backup="${three}/before/backup.sh@host-1"
   WORLD_INTACT=yes build_world "${three}"

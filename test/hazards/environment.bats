@@ -39,6 +39,7 @@ load ../scripts/case
   assert_equal "$(changes)" ''
 }
 
+# bats test_tags=exhaustive
 @test "the caller's proxies, Docker context, variables and functions have no effect" {
   build_world "${three}"
   WORLD_SHELL_ENV=('HTTPS_PROXY=http://127.0.0.1:9' 'DOCKER_CONTEXT=other' 'DOCKER_HOST=tcp://192.0.2.1:2375'

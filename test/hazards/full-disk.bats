@@ -8,6 +8,7 @@ load ../scripts/case
   refused 78 'MiB free' "${prepare}"
 }
 
+# bats test_tags=exhaustive
 @test "a disk that fills up in phase 1 is reported, and the next run continues" {
   build_world "${three}"
   options_for "${prepare}"

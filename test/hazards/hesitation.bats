@@ -25,6 +25,7 @@ world_with_replica() {
   pass_time 1
 }
 
+# bats test_tags=exhaustive
 @test "the first screen names the data and every node, and the dry run behind it changes nothing" {
   world_with_replica "${three}" host-2 host-1
   fingerprint >"${WORLD}/tmp/before"
@@ -90,6 +91,7 @@ world_with_replica() {
   assert_equal "$(list_placed_hosts)" 'host-1 host-2'
 }
 
+# bats test_tags=exhaustive
 @test "an unattended removal stops if the machine boots after the preflight checks" {
   world_after "${reattach}"
   fault 'mkdir -p -- *specs.new' run 'switched_on host-3; tick 20' 1
@@ -242,6 +244,7 @@ world_with_replica() {
   assert_line --regexp 'WARNING: .* newer data .revision 9000'
 }
 
+# bats test_tags=exhaustive
 @test "a new machine that was initialized is told how to set its empty cluster aside" {
   local command
   WORLD_INTACT=yes build_world "${three}"

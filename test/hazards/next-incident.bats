@@ -19,6 +19,7 @@ list_open_warnings() {
   assert has_step host-1 quorum-intact 2
 }
 
+# bats test_tags=exhaustive
 @test "no host calls the recovery finished during a new outage, or after a new warning" {
   world_after "${verify}"
   recovered host-2 'The recovery is finished'

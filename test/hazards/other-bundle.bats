@@ -4,6 +4,7 @@ load ../scripts/case
 
 other='before-the-incident'
 
+# bats test_tags=exhaustive
 @test "the scripts of another bundle name the bundle that began the recovery" {
   local digest host
   world_after "${start}"

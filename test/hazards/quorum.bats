@@ -91,6 +91,7 @@ assert_leader_found() {
   assert_output --partial 'host-1: running, revision 4321'
 }
 
+# bats test_tags=exhaustive
 @test "neither a stalled member nor a sole voter counts as leaderless" {
   build_world "${three}"
   set_state host/host-1/mute yes
@@ -192,6 +193,7 @@ assert_leader_found() {
   assert_not_ran 'M host-1 docker'
 }
 
+# bats test_tags=exhaustive
 @test "the servers are probed again after the operator has answered" {
   build_world "${three}"
   printf 'host-2\nhost-3\n' >"${BATS_TEST_TMPDIR}/typed"
@@ -214,6 +216,7 @@ assert_leader_found() {
   refused 75 'host-2 accepts connections but does not answer' "${start}"
 }
 
+# bats test_tags=exhaustive
 @test "only a phase that exposes the restored data waits for a lost packet" {
   local host
   world_after "${prepare}"
@@ -253,6 +256,7 @@ assert_leader_found() {
   assert_not_ran 'M host-1 docker'
 }
 
+# bats test_tags=exhaustive
 @test "if the old cluster could run again, the advice covers the service that phase 1 has stopped" {
   world_after "${prepare}"
   set_control_plane host-2 stuck

@@ -99,6 +99,7 @@ play_release_with_host_folders() {
   assert_voters host-1 host-2 host-3
 }
 
+# bats test_tags=exhaustive
 @test "ddcce66 stopped after phase 2: the current scripts roll it back" {
   build_world "${three}"
   save_data_tree host-1

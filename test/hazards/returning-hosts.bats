@@ -38,6 +38,7 @@ load ../scripts/case
   applied "${reattach}"
 }
 
+# bats test_tags=exhaustive
 @test "a Docker that starts no container is reported" {
   world_before "${reattach}"
   fault 'docker ps --quiet*' answer ''
@@ -47,6 +48,7 @@ load ../scripts/case
   applied "${reattach}"
 }
 
+# bats test_tags=exhaustive
 @test "a failed reattachment can be repeated" {
   world_before "${reattach}"
   set_state host/host-2/join-fails 1

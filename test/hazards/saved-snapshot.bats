@@ -46,6 +46,7 @@ CASES
   assert_equal "$(get_revision "$(run_dir host-1)/snapshot.db")" 4000
 }
 
+# bats test_tags=exhaustive
 @test "source freshest: the higher revision wins" {
   local file="${WORLD}/disk/eu-1/var/backups/pgedge/etcd nightly.db"
   world_after "${five}/eu-1/1-prepare.sh"

@@ -35,6 +35,7 @@ load ../scripts/case
   assert_line --regexp 'host-3 +must stay off\. '
 }
 
+# bats test_tags=exhaustive
 @test "a loss after an interrupted phase 4 keeps the writes made since" {
   world_before "${start}"
   killed_at 'etcdctl *put plan-recovery *' "${start}"
@@ -79,6 +80,7 @@ load ../scripts/case
   assert_same_data_tree host-2
 }
 
+# bats test_tags=exhaustive
 @test "a host that was reattached or joined can be the next recovery host" {
   local script
   for script in "${reattach}" "${join}"; do
@@ -95,6 +97,7 @@ load ../scripts/case
   assert_equal "$(get_revision "$(run_dir node-1 2)/snapshot.db")" 1000004000
 }
 
+# bats test_tags=exhaustive
 @test "a second loss starts a new recovery even if the first one's gate was deleted" {
   world_after "${verify}"
   rm -r -- "$(here plan-recovery/joined)"

@@ -10,6 +10,7 @@ setup() {
   build_world seven
 }
 
+# bats test_tags=exhaustive
 @test "a survivor with newer data is named, even if it has restarted without a leader" {
   set_state host/host-2/revision 5361
   refused 78 'host-2 has newer data: revision 5361, against 4321' "${prepare}"

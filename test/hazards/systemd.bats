@@ -94,6 +94,7 @@ with_config() {
   assert has_usable_postgres 'pgedge-control-plane 1.1.0' "${config}"
 }
 
+# bats test_tags=exhaustive
 @test "systemd: a client host is restarted once, and only after phase 4" {
   world_before "${start}"
   refused 75 'does not answer' "${restart}"

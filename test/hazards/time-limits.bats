@@ -14,6 +14,7 @@ load ../scripts/case
   assert [ "$((after - before))" -le 26 ]
 }
 
+# bats test_tags=exhaustive
 @test "saving, verifying and restoring a snapshot may each take 25 minutes" {
   build_world "${three}"
   fault 'etcd?tl *snapshot *' slow 1500
@@ -73,6 +74,7 @@ stops_on_signal() {
   recovered host-1 'Log in to host-2' "${fenced[@]}" --wait-factor 4
 }
 
+# bats test_tags=exhaustive
 @test "--wait-factor stretches waits, requests and programs, and a second timeout advises a larger one" {
   world_before "${start}"
   fault 'curl *192.168.104.1:3000/v1/hosts' hang
@@ -84,6 +86,7 @@ stops_on_signal() {
   applied "${start}" --wait-factor 16
 }
 
+# bats test_tags=exhaustive
 @test "a program that runs out of time gets the same advice" {
   build_world "${three}"
   fault 'etcdutl snapshot restore *' slow 5000

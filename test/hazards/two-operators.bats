@@ -52,6 +52,7 @@ load ../scripts/case
   refute grep -q 'docker service scale' <(journal)
 }
 
+# bats test_tags=exhaustive
 @test "a host that has revived the same Swarm for itself has to join that of the recovery host" {
   local node info
   world_before "${reattach}"

@@ -71,6 +71,7 @@ comes_back_after_losing_quorum() {
   assert_output --partial 'are empty or incomplete (generated.config.json)'
 }
 
+# bats test_tags=exhaustive
 @test "an empty ca.crt alone is copied from another host, and costs no node" {
   world_before "${reattach}"
   : >"$(data_path host-2 certificates/ca.crt)"

@@ -25,6 +25,7 @@ load ../scripts/case
   assert_not_ran etcdctl
 }
 
+# bats test_tags=exhaustive
 @test "phases 2 and 3 stop nothing after an interrupted phase 4" {
   local script
   world_before "${start}"
@@ -48,6 +49,7 @@ load ../scripts/case
   refused 78 'phase 1 was run from another bundle' "${restore}"
 }
 
+# bats test_tags=exhaustive
 @test "the plan expires after an hour or a reboot, and phase 1 renews it" {
   world_before "${restore}"
   printf '105000.00 500.00\n' >"${WORLD}/uptime"
@@ -59,6 +61,7 @@ load ../scripts/case
   applied "${restore}"
 }
 
+# bats test_tags=exhaustive
 @test "running phase 1 again keeps the work of phases 2 and 3" {
   world_before "${start}"
   clear_journal

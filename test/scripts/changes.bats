@@ -77,6 +77,7 @@ load case
   assert_ran ' rsync .* backup@vault:acme/.*\.tar .*/copy/$'
 }
 
+# bats test_tags=exhaustive
 @test "installing and removing the start guard is listed" {
   WORLD_INTACT=yes build_world systemd
   applied systemd/before/install-timer.sh@host-1
@@ -94,6 +95,7 @@ back_up_and_lose() {
   rm -f -- "$1"
 }
 
+# bats test_tags=exhaustive
 @test "the configuration file that a new systemd machine gets from the backup is listed" {
   local config
   WORLD_INTACT=yes build_world systemd

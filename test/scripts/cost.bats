@@ -36,6 +36,7 @@ assert_starts_at_most() {
   assert_starts_at_most etcdctl 4
 }
 
+# bats test_tags=exhaustive
 @test "the check starts jq no more often on a host with many backups" {
   local number
   compile_variant counting "${three}" '.recovery.tools.directory = "/root/tools"'

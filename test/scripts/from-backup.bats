@@ -141,6 +141,7 @@ back_up_and_lose_quorum() {
   assert_equal "$(get_revision "$(here etcd/member/snap/db)")" 1000004322
 }
 
+# bats test_tags=exhaustive
 @test "a backup saves etcd before it asks a database, and again only for a new baseline" {
   local snapshot="${three}/before/backup.sh@host-1"
   WORLD_INTACT=1 build_world "${three}"

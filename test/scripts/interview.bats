@@ -11,6 +11,7 @@ answer() {
   type_on host-1 "${bundle}/recover.sh" "$@"
 }
 
+# bats test_tags=exhaustive
 @test "the answers are printed as a command, and none that was declined is remembered" {
   open_bundle
   fingerprint >"${WORLD}/tmp/before"

@@ -31,6 +31,7 @@ load case
   assert_file_contains "$(here plan-recovery/log)" '{"event":"end","status":"1"'
 }
 
+# bats test_tags=exhaustive
 @test "only a run that passes its checks with --apply records events" {
   local log
   build_world "${three}"

@@ -28,6 +28,7 @@ salvage_fails() {
   clear_faults
 }
 
+# bats test_tags=exhaustive
 @test "damaged data is reported with etcd's error, and nothing is stopped" {
   build_world "${three}"
   save_data_tree host-1
@@ -65,6 +66,7 @@ salvage_fails() {
   salvage_fails 75 'etcd/ kept changing'
 }
 
+# bats test_tags=exhaustive
 @test "a write between the copy and the stop stops phase 1, and the next run includes it" {
   build_world "${three}"
   fault 'docker swarm init*' run 'give_etcd host-1 old 4400' 1
@@ -99,6 +101,7 @@ salvage_fails() {
   assert_ran 'M host-1 docker swarm init --force-new-cluster'
 }
 
+# bats test_tags=exhaustive
 @test "a Swarm that loses its leader again before phase 4 is revived by phase 1" {
   world_before "${start}"
   set_state host/host-1/swarm leaderless

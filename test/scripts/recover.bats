@@ -39,6 +39,7 @@ load case
   assert_not_ran 'curl .* 15 .*/v1/hosts'
 }
 
+# bats test_tags=exhaustive
 @test "recover.sh continues after it was killed" {
   world_before "${restore}"
   killed_at 'mv -T -- etcd *' "${restore}"

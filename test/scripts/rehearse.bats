@@ -56,6 +56,7 @@ get_report_field() { sed -n "s/^$1: *//p" "$(here plan-recovery/rehearsal-report
   assert_regex "$(get_report_field Reason)" 'MiB are needed'
 }
 
+# bats test_tags=exhaustive
 @test "the timers' copy of watch.sh exports the digest of the bundle that was installed" {
   WORLD_INTACT=yes build_world "${three}"
   mkdir -p "${WORLD}/run/host-1/systemd/system" "${WORLD}/disk/host-1/etc/systemd/system"

@@ -99,6 +99,7 @@ edit_plan() {
   applied "${restore}"
 }
 
+# bats test_tags=exhaustive
 @test "a plan expires after an hour, and with a reboot" {
   lose_primary
   save_plan

@@ -38,6 +38,7 @@ load case
   applied "${restore}"
 }
 
+# bats test_tags=exhaustive
 @test "phase 3 lets databases log in again, while no old member can connect" {
   world_before "${restore}"
   applied "${prepare}" "${fenced[@]}" # the Swarm now has a leader, so containers may have kept running

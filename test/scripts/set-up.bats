@@ -7,6 +7,7 @@ use_bundle() {
   mkdir -p "${WORLD}"/run/host-{1,2}/systemd/system "${WORLD}"/disk/host-{1,2}/etc/systemd/system
 }
 
+# bats test_tags=exhaustive
 @test "one command installs the timers, takes a backup and rehearses, and a dry run changes nothing" {
   use_bundle "${three}"
   fingerprint >"${WORLD}/tmp/before"
@@ -74,6 +75,7 @@ use_bundle() {
   refute_output --partial 'longer than necessary'
 }
 
+# bats test_tags=exhaustive
 @test "a quick revival on a Swarm worker says that it has no effect" {
   use_bundle "${three}"
   set_state host/host-2/swarm worker

@@ -61,6 +61,7 @@ start_fails() {
   already_done "${five}/eu-1/4-start.sh"
 }
 
+# bats test_tags=exhaustive
 @test "phase 4 continues after a reboot and an expired plan" {
   world_before "${start}"
   killed_at 'etcdctl *put plan-recovery *' "${start}"
@@ -79,6 +80,7 @@ start_fails() {
   assert_voters host-1
 }
 
+# bats test_tags=exhaustive
 @test "phase 4 forces a new Swarm cluster only if it is told to, and only if the Swarm still needs that" {
   local host
   world_before "${start}"

@@ -55,6 +55,7 @@ add_repair_note() {
   assert_line --index -1 --partial 'Log in to host-2'
 }
 
+# bats test_tags=exhaustive
 @test "on Swarm, the restarts of the returned servers are enough for Patroni to learn the members" {
   world_before "${verify}"
   set_patroni_config '{}'

@@ -63,6 +63,7 @@ load case
   fails 75 'etcd on host-2 is not healthy' "${verify}"
 }
 
+# bats test_tags=exhaustive
 @test "running the verify script again verifies the servers again" {
   world_after "${verify}"
   already_done "${verify}"

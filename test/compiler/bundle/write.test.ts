@@ -365,7 +365,7 @@ describe('comparing with a bundle on disk', () => {
     expect(found(odd)).toEqual(['BUN011 RUNBOOK.md differs']);
   });
 
-  test('a change of only the formatting of the inventory', async () => {
+  test('a change of only the formatting of the inventory', { tags: ['exhaustive'] }, async () => {
     const world: World = { servers: ['-', '-'] };
     await write(target(), early);
     const text = JSON.stringify(JSON.parse(inventoryText(world)), null, 4);

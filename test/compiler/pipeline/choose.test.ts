@@ -67,7 +67,9 @@ test('without --out nothing is written', async () => {
   expect([exit, result?.comparison.host, result?.bundle]).toEqual([0, 's-2', null]);
 });
 
-test('an inventory that names another recovery host is overruled, with a warning', async () => {
+test('an inventory that names another recovery host is overruled, with a warning', {
+  tags: ['exhaustive'],
+}, async () => {
   const named = { ...world, recovery: { host: 's-1', because: 'it is nearer' } };
   const { exit, codes, out } = await chosen(two, named);
   expect([exit, codes]).toEqual([0, ['EVD003']]);

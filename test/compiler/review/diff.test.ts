@@ -288,7 +288,9 @@ test('the summary has a new host in a few lines, and then says that the code is 
   ]);
 });
 
-test('the summary warns of a setting that weakens the recovery', async () => {
+test('the summary warns of a setting that weakens the recovery', {
+  tags: ['exhaustive'],
+}, async () => {
   const summary = await summarize(changed('"before": {}', '"before": {"keep": 1}'));
   expect(summary).toMatch(/^Inventory\n {2}before\.keep: 14 -> 1\n {4}Warning: .*\nThe shared/u);
 });
