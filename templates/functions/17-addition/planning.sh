@@ -4,7 +4,7 @@
 # The Control Plane rebuilds such instances only after they have been removed. They were either on this host's old disk,
 # or on a lost host that has left the cluster before their database could drop it.
 # Sets REMOVALS to the databases to update, and DELETIONS to the databases that have no node left. A database that fails
-# its checks is in neither list, but in FAILED_JOBS.
+# its checks is in neither list, but in FAILED_JOBS. UNFINISHED_DELETIONS lists those that an earlier run began to delete.
 plan_lost_instance_removals() {
   local database hosts missing rebuilt
   for database in "${DATABASES[@]}"; do
@@ -16,6 +16,7 @@ plan_lost_instance_removals() {
       || { is_deletion_confirmed "${database}" && is_deleted_since_backup "${database}"; }; then
       run_isolated require_deletable_database "${database}" "${missing}"
       if ! has_job_failed "${database}"; then DELETIONS+=("${database}"); fi
+      if is_database_being_deleted "${database}"; then UNFINISHED_DELETIONS+=" ${database}"; fi
     elif [[ -n "${hosts}${rebuilt}" ]]; then
       require_support_for_host_removal "${database}"
       run_isolated require_rebuildable_instances "${database}" "${hosts}" "${missing}"
@@ -59,7 +60,7 @@ plan_host_additions() {
   local observation database actions
   observation=$(gather_host_facts "${candidates}")
   for database in "${DATABASES[@]}"; do
-    if is_one_of "${database}" "${DATABASES_TO_RESTORE[@]}" || has_job_failed "${database}"; then continue; fi
+    if is_one_of "${database}" "${DATABASES_TO_RESTORE[@]}" "${DELETIONS[@]}" || has_job_failed "${database}"; then continue; fi
     run_isolated plan_adding_hosts_back "${database}" "${observation}"
     if has_job_failed "${database}"; then continue; fi
     actions=$(read_addition_plan "${database}" '.actions[].action')

@@ -8,6 +8,7 @@ plan_database_restores() {
   requested=$(list_databases_to_restore) || die 75 'could not list the databases to restore' 'run this script again'
   for database in ${requested}; do
     if ! is_listed "${database}" "${OPTIONS[--database]:-${database}}"; then continue; fi
+    if is_one_of "${database}" "${DELETIONS[@]}"; then continue; fi
     run_isolated plan_database_restore "${database}"
     if has_job_failed "${database}"; then continue; fi
     directory="${SHARED_SCRATCH}/databases/${database}"
