@@ -61,7 +61,7 @@ print_title() {
   local title="${SCRIPT}${TARGET:+ --target ${TARGET}}"
   print_review_section_title
   if ! is_dry_run; then
-    if is_screen_quiet; then print_line "${PART}: ${title}"; fi
+    if is_screen_quiet; then inform_once "${PART}: ${SCRIPT}"; fi
     narrate "${title}"
   elif ! is_step_of_another_script; then
     narrate "${title}: dry run"

@@ -317,7 +317,7 @@ world_with_replica() {
 @test "many databases share the rows of a screen" {
   run jq -Rnr --argjson all false -f "${TEST_HOME}/../templates/functions/20-interview/format-effects.jq" \
     < <(for n in {1..50}; do printf '%s\n' "db${n}:n1 kept keeps running" "db${n}:n2 dropped is DROPPED"; done)
-  assert_output $'  each of db1:n1, db2:n1 and 48 more  keeps running\n  each of db1:n2, db2:n2 and 48 more  is DROPPED'
+  assert_output $'  each of db1:n1, db2:n1 and 48 more keeps running\n  each of db1:n2, db2:n2 and 48 more is DROPPED'
 }
 
 # bats test_tags=exhaustive

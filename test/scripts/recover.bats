@@ -166,7 +166,7 @@ load case
   recovered host-3 'Log in to host-1' --swarm-token-file /root/manager-token
   recovered host-1 'The recovery is finished' --writes-paused
   assert_voters host-1 host-2 host-3
-  assert_output --partial "pin service host-3 to node.id==$(get_state host/host-3/node)"
+  assert_output --partial "or the deploy will stop them: host-3 to node.id==$(get_state host/host-3/node)"
   refute grep -rq plan-recovery "${WORLD}/state/service"
 }
 

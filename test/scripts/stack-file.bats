@@ -63,7 +63,7 @@ report_deploy() {
   sed -i 's/node.id==/node.labels.name==/' "${stack_file}"
   already_done "${finish}"
   for host in node-{1..4}; do
-    assert_output --partial "pin service ${host} to node.id==$(get_state "host/${host}/node")"
+    assert_output --regexp "pin these services .* ${host} to node.id==$(get_state "host/${host}/node")"
   done
 }
 

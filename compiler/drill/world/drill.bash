@@ -5,6 +5,7 @@ build_drill() {
   local plan="$1" bundle_directory="$2" socket host
   build_cluster "${plan}"
   put epoch "$((CLOCK - 60))"
+  put registry yes
   write_to_clusters
   # The host's disk may have an /opt of its own, with certificates or data, and the mount point must be created in that.
   echo "/drill/bundle ${bundle_directory} bind,X-mount.mkdir" >"${WORLD}/mounts"

@@ -159,7 +159,7 @@ write_corrected_stack() {
 }
 
 warn_about_outdated_stack_file() {
-  local name node host file="${STACK_PATH}" is_outdated='no' removed=''
+  local name node host file="${STACK_PATH}" is_outdated='no' unpinned='' removed=''
   local -a pin_files=("${RUN_DIR}/pins")
   if [[ -n "${CORRECTED_STACK}" ]]; then
     remind "${STACK_PATH} still refers to replaced Swarm nodes or old IP addresses, and deploying it can lose quorum again. Replace every copy of it with ${STACK_PATH}.corrected"
@@ -168,10 +168,13 @@ warn_about_outdated_stack_file() {
   if [[ -f "${file}" ]]; then pin_files+=("${file}"); fi
   while read -r name node; do
     if has_recovery_file pins && ! has_match -F -- "${node}" "${pin_files[@]}"; then
-      remind "before the next deploy, pin service ${name} to node.id==${node} in your stack file, or the deploy will stop that service"
-      is_outdated='yes'
+      unpinned+="${unpinned:+, }${name} to node.id==${node}"
     fi
   done <<<"${PINS}"
+  if [[ -n "${unpinned}" ]]; then
+    remind "before the next deploy, pin these services in your stack file, or the deploy will stop them: ${unpinned}"
+    is_outdated='yes'
+  fi
   if [[ "${is_outdated}" == 'yes' ]]; then report_deploy_command "${file}"; fi
   for host in "${HOSTS[@]}"; do
     if ! is_registered "${host}"; then removed+="${removed:+ or }${host}"; fi

@@ -257,8 +257,10 @@ def unfinished_work_rules: . as $db
       "\(.name) has been promoted, and not yet compared with all other nodes"; "run bash recover.sh when they are up"),
     rule("no-backup"; "at risk"; .lacks_backup; "\(.name) has no backup yet"; "run bash recover.sh here")
       + {about: [.name]}),
-  ((.removed_hosts - .postponed_hosts)[]
-    | rule("host-removed"; "incomplete"; true; "\(.) was removed"; "once it has joined again, run bash recover.sh here")),
+  (.removed_hosts - .postponed_hosts
+    | rule("host-removed"; "incomplete"; length == 1; "\(first) was removed"; "once it has joined again, run bash recover.sh here"),
+      rule("host-removed"; "incomplete"; length > 1; "\(join(", ")) were removed";
+        "once they have joined again, run bash recover.sh here")),
   (.postponed_hosts[]
     | rule("host-postponed"; "incomplete"; true; "\(.) is waiting for its replicas or services"; "run bash recover.sh here"));
 

@@ -10,5 +10,6 @@ def abridge: if length == 1 then first
 [inputs | capture("^(?<subject>[^ ]+) [^ ]+ (?<outcome>.*)")] | in_order_by(.) | map(first) | [in_order_by(.subject)[][]]
 | if $all or length <= 14 then .
   else in_order_by(.outcome) | map({subject: (map(.subject) | abridge), outcome: .[0].outcome}) end
-| ([0, (.[].subject | length | select(. <= 24))] | max) as $width
-| .[] | "  \(.subject)\(" " * ([$width - (.subject | length), 0] | max + 2))\(.outcome)"
+# A merged row reads as a sentence, so its subject does not widen the first column.
+| ([0, (.[].subject | select(contains(" ") | not) | length | select(. <= 24))] | max) as $width
+| .[] | "  \(.subject)\(" " * ([$width + 2 - (.subject | length), 1] | max))\(.outcome)"
