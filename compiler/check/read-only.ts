@@ -2,16 +2,10 @@
 // arguments, down to the programs that the script runs. A command must either have been written in the core, or be
 // allowed by allowed-commands.ts.
 
-import {
-  type BashFunction,
-  getOutline,
-  parseFunctions,
-  reparseFunctions,
-} from '../bash/functions.ts';
+import { type BashFunction, getOutline } from '../bash/functions.ts';
 import { flatten, type Outline, parseOutline } from '../bash/syntax.ts';
 import { createDiagnostic, type Diagnostic } from '../diagnostics/diagnostic.ts';
-import { findCore } from '../emit/core.ts';
-import { splitScript } from '../emit/parts.ts';
+import { analyzeScript } from '../emit/core.ts';
 import { memoize } from '../text/memoize.ts';
 import { createAllowList, readOnlyScripts } from './allowed-commands.ts';
 import type { ScriptText } from './shapes.ts';
@@ -58,11 +52,8 @@ export function findChangesOutsideCore(
   { path, text }: ScriptText,
   checkedCalls = new Set<string>(),
 ): readonly string[] {
-  const parts = splitScript(text);
-  const ownCode = `${parts.main}\n${parts.runtime}`;
-  const definitions = [...parseFunctions(ownCode), ...reparseFunctions(parts.functions)];
+  const { ownCode, definitions, core } = analyzeScript(text);
   const functions = new Map(definitions.map((each) => [each.name, each]));
-  const core = findCore(definitions);
   const isReadOnly = readOnlyScripts.test(path);
   const allowList = createAllowList({ mayWriteWorkingFiles: !isReadOnly });
   const changes = new Set<string>();

@@ -1,9 +1,10 @@
 // Derives the core of a script: the code that a person has to read, because it changes something or decides whether
 // to. check/read-only.ts verifies that all other code is unable to change a host or the cluster.
 
-import type { BashFunction } from '../bash/functions.ts';
+import { type BashFunction, parseFunctions, reparseFunctions } from '../bash/functions.ts';
 import { memoize } from '../text/memoize.ts';
 import { findFunctionsWithChanges } from './changes/collect.ts';
+import { splitScript } from './parts.ts';
 
 /**
  * Why a function is in the core:
@@ -65,4 +66,13 @@ export function findCore(functions: readonly BashFunction[]): Core {
   const others = functions.filter(({ name }) => !/tool|trusted/u.test(core.get(name) ?? ''));
   for (const name of findFunctionsWithChanges(others).keys()) core.set(name, 'change');
   return core;
+}
+
+/** Parses a script, and derives its core. `ownCode` is the script without the functions from the library. */
+export function analyzeScript(script: string) {
+  const { main, functions: linked, runtime } = splitScript(script);
+  const ownCode = `${main}\n${runtime}`;
+  const own = parseFunctions(ownCode);
+  const definitions = [...own, ...reparseFunctions(linked)];
+  return { ownCode, own, linked, definitions, core: findCore(definitions) };
 }

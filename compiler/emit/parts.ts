@@ -152,22 +152,19 @@ function stripValuesFromText(text: string): string {
     .replace(/(?<![\w./-])[A-Za-z_./-]*\d[\w./-]*/gu, '0');
 }
 
-export interface ScriptSummary {
+interface ScriptSummary {
   /** The script's title, such as `restore the snapshot on host-1`. */
   readonly title: string;
-  /** The script's irreversible effects, or an empty string. */
-  readonly lasting: string;
   /** The numbers of the steps in pgEdge's recovery guide that the script performs, such as `2.3`. */
   readonly sections: readonly string[];
 }
 
-/** Reads a script's title, its irreversible effects, and the steps of pgEdge's recovery guide that it performs. */
+/** Reads a script's title, and the steps of pgEdge's recovery guide that it performs. */
 export function summarizeScript(script: string): ScriptSummary {
   const text = getTextBeforeSharedFunctions(script);
   const [, title = ''] =
     /^# \S+: (.*?)(?: \((?:guide,|phases?|steps?) [^)]*\))?$/mu.exec(text) ?? [];
-  const [, lasting = ''] = /^# Cannot be undone: (.*)$/mu.exec(text) ?? [];
   // Take only the numbers at the start of a step's title, because the rest may contain addresses and paths with digits.
   const steps = text.match(/\bstep ['"](?:[1-8]\.[1-4][a-f]?,? )+/gu) ?? [];
-  return { title, lasting, sections: steps.join().match(/\d\.\d[a-f]?/gu) ?? [] };
+  return { title, sections: steps.join().match(/\d\.\d[a-f]?/gu) ?? [] };
 }

@@ -3,9 +3,14 @@
 import { formatManifest, lockName, type ManifestEntry, manifestName } from '../bundle/manifest.ts';
 import { emitExecutables } from '../emit/executables.ts';
 import { emitManual } from '../emit/manual.ts';
-import { type ScriptSummary, summarizeScript } from '../emit/parts.ts';
+import { summarizeScript } from '../emit/parts.ts';
 import { emitRunbookHtml } from '../emit/runbook/html.ts';
-import { buildRunbookView, emitReadme, emitRunbook } from '../emit/runbook/runbook.ts';
+import {
+  buildRunbookView,
+  emitReadme,
+  emitRunbook,
+  type RunbookEntry,
+} from '../emit/runbook/runbook.ts';
 import type { EmittedFile } from '../emit/scripts/script.ts';
 import type { Templates } from '../emit/templates.ts';
 import { sha256 } from '../io/sha256.ts';
@@ -55,10 +60,13 @@ function* emitTextFiles(
       'inventory.json',
       inventory.replaceAll('\r\n', '\n').replace(/\n?$/u, '\n'),
     );
-  const summaries = new Map<string, ScriptSummary>();
+  const summaries = new Map<string, RunbookEntry>();
   for (const file of emitExecutables(plan, templates)) {
     if (file.path.endsWith('.sh')) reading.add(file.path, file.text);
-    summaries.set(file.path, summarizeScript(file.text));
+    summaries.set(file.path, {
+      title: summarizeScript(file.text).title,
+      irreversible: file.irreversible,
+    });
     yield file;
   }
   yield* emitManual(plan, templates);

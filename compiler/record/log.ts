@@ -1,8 +1,8 @@
 // Extracts each script run from the JSON events in plan-recovery/log. An event's line is `TIME  NAME:  JSON`, where
 // NAME is SCRIPT@HOST or SCRIPT:TARGET@HOST. The other lines are messages for people.
 
+import { parseLegacyLog } from '../earlier/log.ts';
 import { tryParseJson } from '../io/json.ts';
-import { parseLegacyLog } from './earlier-log.ts';
 import type { Entry } from './entry.ts';
 import { eventSchema, extractFactsFromEvent, type LogEvent } from './events.ts';
 

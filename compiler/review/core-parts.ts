@@ -1,7 +1,6 @@
 // Collects the core of a bundle for the audit: each function once, in the order in which a recovery first calls it.
 
-import { parseFunctions, reparseFunctions } from '../bash/functions.ts';
-import { findCore } from '../emit/core.ts';
+import { analyzeScript } from '../emit/core.ts';
 import { removeFunctions, splitScript } from '../emit/parts.ts';
 import {
   entryPoints,
@@ -73,12 +72,8 @@ export function divideCore(
 
 /** Returns all the functions of a script's core, and those on its usual path in the order of their first call. */
 function readCore({ paths: [path = ''], text: script }: ScriptKind, expected: readonly string[]) {
-  const { main, functions, runtime } = splitScript(script);
-  const ownCode = `${main}\n${runtime}`;
-  const own = parseFunctions(ownCode);
-  const definitions = [...own, ...reparseFunctions(functions)];
-  const shared = new Set(functions.flatMap(({ name, module }) => (module === '' ? [] : name)));
-  const core = findCore(definitions);
+  const { ownCode, own, linked, definitions, core } = analyzeScript(script);
+  const shared = new Set(linked.flatMap(({ name, module }) => (module === '' ? [] : name)));
   const texts = new Map(definitions.map(({ name, text }) => [name, text]));
   const usual = findFunctionsOnUsualPath(
     entryPoints + removeFunctions(ownCode, own),

@@ -38,7 +38,7 @@ awk '/\r$/ { exit } /^main "\$@"$/ { whole = 1 } END { exit !whole }' "$0" || # 
 #   ---- main         the list of preflight checks, and the list of steps. Start here
 #   #### Core         the changes, guards and rules of the usual path, in the order in which they run
 #   #### Rarer core   the same for an unusual incident or a failure. A review can stop here
-#   #### Read-only    observing, waiting and printing. plan compile has checked that it changes nothing
+#   #### Read-only    observing, waiting and printing. plan compile has checked that it writes only working files
 #   ---- runtime      the dry run, the lock, the log and error handling, which the scripts share
 #
 # Changes, by step. This script writes only to its scratch directory, which is in memory. plan compile verifies that.
@@ -294,7 +294,7 @@ stop_latest_job_and_exit() {
 #
 # Sets: APPLIED_PLAN, APPLIED_UPTIME, LOST_HOST_ACTION_OF, ORIGINAL_DIGEST, PLAN, RECORDED, RECOVERY_ID, RESTORE,
 #   RUN_DIR
-# State in $RUN_DIR: before, fates, id, restore-plan.json, steps, undone
+# State in $RUN_DIR: before, current, fates, hold-promotions, id, old-logins, restore-plan.json, steps, undone
 # State in plan-recovery/, on disk or in etcd: joined
 
 # == run-directory.sh
@@ -1069,7 +1069,7 @@ read_etcd_state_under_key_root() {
 # the facts. One jq program derives every decision from those facts, and from nothing else. Before each later phase,
 # guards verify that the plan still fits.
 #
-# State in $RUN_DIR: current, hold-promotions, id, old-logins, restore-plan.json, revision, snapshot.db, source
+# State in $RUN_DIR: id, restore-plan.json, revision, snapshot.db, source
 # State in plan-recovery/, on disk or in etcd: leader-seen
 
 # == plan-restore.jq
@@ -1897,11 +1897,11 @@ is_die_exit_status() {
   ((status >= 64 && status <= 78))
 }
 
-# Exits after a query has failed. The error names the value that could not be read, and the step that is unfinished.
+# Exits after a query has failed. The error names the function that has asked, and the step that is unfinished.
 exit_after_failed_query() {
   local status="$1" line="$2"
-  local subject='an answer' cause="status ${status}" caller="${FUNCNAME[2]}" option=''
-  local -a code etcd_failure=()
+  local cause="status ${status}" caller="${FUNCNAME[2]}" option=''
+  local -a etcd_failure=()
   if is_die_exit_status "${status}"; then exit "${status}"; fi
   if is_one_of "${caller}" 'is_true' 'has_match' 'is_successful'; then caller="${FUNCNAME[3]}" line="${BASH_LINENO[2]}"; fi
   if [[ -n "${SCRATCH:-}" && -e "${SCRATCH}/failed-etcd-request" ]]; then
@@ -1910,12 +1910,10 @@ exit_after_failed_query() {
   if is_listed "${line}" "${etcd_failure[0]:-}"; then
     die_timed_out "etcdctl ${etcd_failure[1]} failed" 'wait a minute, then run this script again'
   fi
-  mapfile -t -s "$((line - 1))" -n 1 code <"${SELF}"
-  if [[ "${code[0]:-}" =~ ([A-Za-z_]+)\+?=\$\( ]]; then subject="${BASH_REMATCH[1],,}"; fi
   if ((status > 128)); then cause="killed by signal $((status - 128))"; fi
   if ((status == 124)); then cause='timed out' option=" with --wait-factor $((4 * ${WAIT_FACTOR:-1}))"; fi
-  add_to_summary unread text="${subject}"
-  die 1 "could not read ${subject//_/ } for ${caller} (line ${line}, ${cause})" \
+  add_to_summary unread text="${caller}"
+  die 1 "could not read an answer for ${caller} (line ${line}, ${cause})" \
     "run this script again${option}, to finish what is left: ${CURRENT_STEP:-the preflight checks and all steps}"
 }
 
@@ -2445,6 +2443,9 @@ warn() {
 # Succeeds if recover.sh has started this script. recover.sh collects this script's reports on descriptor 8.
 is_run_by_recover_sh() { [[ -n "${PLAN_GUIDED:-}" ]]; }
 
+# Succeeds if this is a dry run for recover.sh --status, which prints any error itself, and needs no headings.
+is_run_for_status() { [[ "${PLAN_GUIDED:-}" == 'brief-status' ]]; }
+
 # Passes a report to recover.sh, as a line of JSON, for its prompts and its final summary. Each further argument is
 # NAME=VALUE. Does nothing without recover.sh.
 add_to_summary() {
@@ -2488,8 +2489,10 @@ die() {
 # Prints an error and its fix, and also saves them separately for recover.sh, the event log and triage.sh to read.
 report_error() {
   local problem="${1//$'\n'/ }" fix="$2"
-  info "ERROR: ${problem}"
-  info "Fix: ${fix}"
+  if ! is_run_for_status; then
+    info "ERROR: ${problem}"
+    info "Fix: ${fix}"
+  fi
   add_to_summary error text="${problem}" fix="${fix}"
   printf '%s\n' "${problem}" 2>/dev/null >>"${ERROR_FILE:-/dev/null}" || true
   printf '%s\n' "${fix}" 2>/dev/null >>"${FIX_FILE:-/dev/null}" || true
@@ -4035,6 +4038,44 @@ is_restoring_etcd() {
   [[ "${HOST}" == "${RECOVERY_HOST}" ]] && is_recovery_in_state begun restored started && ! has_finished_phase_4
 }
 
+# == earlier/state.sh
+# Presents the state that earlier releases of plan have left on a host in today's formats. The files themselves stay as
+# they are, because read-only scripts need these answers too.
+
+# Earlier releases left one file for each step, such as 05-remove-host-2-on-host-1.sh.done. Adds those steps to RECORDED.
+load_steps_of_earlier_release() {
+  local file name
+  local -A new_name_of=([clear]='client-clear' [restart]='client-restart' ['start-clients']='clients'
+    [returned]='reattach' [closed]='verify')
+  for file in "${RUN_DIR}"/{*.sh.done,started,cleared,joining,returned,closed,superseded,quorum-intact} \
+    "${RUN_DIR}"/{new-machine,new-node,deploying,from-backup}; do
+    if [[ ! -e "${file}" ]]; then continue; fi
+    name="${file##*/}"
+    if [[ "${name}" =~ ^([0-9]+-)?(.+)-on-"${HOST:-}"\.sh\.done$ ]]; then name="${BASH_REMATCH[2]}"; fi
+    RECORDED["${new_name_of["${name}"]:-${name}}"]=$(get_modification_time "${file}") || return
+  done
+  if [[ "${RUN_DIR##*/}" == *.undone* ]]; then RECORDED[undo]=0; fi # a rollback renamed the whole directory
+}
+
+# Earlier releases had no restore plan, and kept its decisions in marker files. Prints those as a restore plan, with only
+# the promotion rule and the steps. The file `current` has the revision at which etcd lost its leader.
+describe_plan_of_earlier_release() {
+  local rule='hold-all' revision='null' reason='null' steps=''
+  if has_recovery_file current; then rule='keep-primaries' revision=$(<"${RUN_DIR}/current") || return; fi
+  if has_recovery_file hold-promotions; then reason='"requested"'; fi
+  if has_recovery_file old-logins; then steps='"invalidate-tokens"'; fi
+  if [[ "${revision} ${reason} ${steps}" == 'null null ' ]]; then return 0; fi
+  printf '{"promotion": {"rule": "%s", "reason": %s, "currentRevision": %s, "runningHosts": [], "lostHosts": []}, "steps": [%s]}\n' \
+    "${rule}" "${reason}" "${revision:-null}" "${steps}"
+}
+
+# Earlier releases did not record that a host had rejoined. It has, once it has an etcd WAL and is not configured as a
+# client.
+has_rejoined_without_record() {
+  [[ -d etcd/member/wal ]] || return
+  [[ ! -s generated.config.json ]] || ! is_true -Rs '[fromjson? | .etcd_mode?] == ["client"]' generated.config.json
+}
+
 # == phases.sh
 
 # Sets APPLIED_PLAN, APPLIED_UPTIME and ORIGINAL_DIGEST from what phase 1 saved. They are empty if it has not finished.
@@ -4063,7 +4104,7 @@ get_recovery_state() {
     echo quorum-intact
   elif [[ -n "${RECORDED[superseded]:-}" ]]; then
     echo superseded
-  elif [[ -n "${RECORDED[undo]:-}" || "${RUN_DIR##*/}" == *.undone* ]]; then
+  elif [[ -n "${RECORDED[undo]:-}" ]]; then
     echo rolled-back
   elif [[ -e "${RUN_DIR}/undone" ]]; then
     echo rolling-back
@@ -4167,9 +4208,14 @@ is_planned() {
 
 # Prints a field of the restore plan that phase 1 has stored for this recovery, or nothing if it cannot be read.
 get_restore_plan_field() {
-  local filter="$1"
-  if [[ ! -e "${RUN_DIR}/restore-plan.json" ]]; then return 0; fi
-  jq -Rsrc "fromjson? | objects | ${filter} | values" "${RUN_DIR}/restore-plan.json"
+  local filter="fromjson? | objects | $1 | values"
+  local plan
+  if has_recovery_file restore-plan.json; then
+    jq -Rsrc "${filter}" "${RUN_DIR}/restore-plan.json"
+  else
+    plan=$(describe_plan_of_earlier_release) || return
+    if [[ -n "${plan}" ]]; then jq -Rsrc "${filter}" <<<"${plan}"; fi
+  fi
 }
 
 # Prints the addresses that differ from the inventory's, as HOST=ADDRESS,... (the format of --moved).
@@ -4191,7 +4237,7 @@ has_recovery_file() {
 
 # Tells the operator that this script has nothing left to do, and exits with status 0.
 exit_already_done() {
-  if [[ -n "${PLAN_SCRATCH:-}" ]]; then exit 0; fi # the calling phase prints the message
+  if [[ -n "${PLAN_SCRATCH:-}" ]] || is_run_for_status; then exit 0; fi # the calling script says so itself
   if is_run_by_recover_sh; then info 'Already done'; else info "Already done. Next: ${NEXT}"; fi
   exit 0
 }
@@ -4301,11 +4347,7 @@ is_unfinished_recovery_dir() {
   if [[ ! -e "${directory}/before/etcd" ]]; then return 1; fi
   state=$(get_recovery_state "${directory}") || abort
   if [[ "${state}" == 'cleared' ]]; then
-    # Check the host's data to see whether it has rejoined, because earlier releases left no marker file for that. The
-    # recovery is unfinished if the host has no etcd WAL, or is still configured as a client.
-    [[ ! -d etcd/member/wal ]] || {
-      [[ -s generated.config.json ]] && is_true -Rs '[fromjson? | .etcd_mode?] == ["client"]' generated.config.json
-    }
+    ! has_rejoined_without_record
   else
     is_one_of "${state}" restored rolling-back
   fi
@@ -4366,20 +4408,6 @@ load_step_record() {
       *) RECORDED["${name}"]='' ;;
     esac
   done <"${RUN_DIR}/steps"
-}
-
-# Earlier releases left one file for each step, such as 05-remove-host-2-on-host-1.sh.done. Adds those steps to RECORDED.
-load_steps_of_earlier_release() {
-  local file name
-  local -A new_name_of=([clear]='client-clear' [restart]='client-restart' ['start-clients']='clients'
-    [returned]='reattach' [closed]='verify')
-  for file in "${RUN_DIR}"/{*.sh.done,started,cleared,joining,returned,closed,superseded,quorum-intact} \
-    "${RUN_DIR}"/{new-machine,new-node,deploying,from-backup}; do
-    if [[ ! -e "${file}" ]]; then continue; fi
-    name="${file##*/}"
-    if [[ "${name}" =~ ^([0-9]+-)?(.+)-on-"${HOST:-}"\.sh\.done$ ]]; then name="${BASH_REMATCH[2]}"; fi
-    RECORDED["${new_name_of["${name}"]:-${name}}"]=$(get_modification_time "${file}") || return
-  done
 }
 
 # == read-restore-plan.jq
@@ -5755,8 +5783,9 @@ jq_format_effects() {
     [inputs | capture("^(?<subject>[^ ]+) [^ ]+ (?<outcome>.*)")] | in_order_by(.) | map(first) | [in_order_by(.subject)[][]]
     | if $all or length <= 14 then .
       else in_order_by(.outcome) | map({subject: (map(.subject) | abridge), outcome: .[0].outcome}) end
-    | ([0, (.[].subject | length | select(. <= 24))] | max) as $width
-    | .[] | "  \(.subject)\(" " * ([$width - (.subject | length), 0] | max + 2))\(.outcome)"' "$@"
+    # A merged row reads as a sentence, so its subject does not widen the first column.
+    | ([0, (.[].subject | select(contains(" ") | not) | length | select(. <= 24))] | max) as $width
+    | .[] | "  \(.subject)\(" " * ([$width + 2 - (.subject | length), 1] | max))\(.outcome)"' "$@"
 }
 
 # ==== 21. The restore plan ============================================================================================
@@ -5861,18 +5890,13 @@ describe_backup() {
     "${SCRATCH}/backup/manifest.json"
 }
 
-# If phase 1 of this recovery has run before, prints what that run decided and restored, as JSON. Reads that run's
-# restore plan, and also its marker files, which earlier releases of plan wrote instead.
+# If phase 1 of this recovery has run before, prints what that run decided and restored, as JSON.
 describe_earlier_attempt() {
-  local plan source='' revision='' current='' markers=''
+  local plan source='' revision=''
   if [[ ! -d "${RUN_DIR}" ]]; then return 0; fi
   plan=$(get_restore_plan_field '{promotion, steps}')
   if [[ "${SOURCE}" == 'restored' ]]; then source=$(<"${RUN_DIR}/source") revision=$(<"${RUN_DIR}/revision"); fi
-  if has_recovery_file current; then current=$(<"${RUN_DIR}/current"); fi
-  if has_recovery_file hold-promotions; then markers+=' hold-promotions'; fi
-  if has_recovery_file old-logins; then markers+=' old-logins'; fi
-  jq_describe_earlier_attempt -nc --argjson plan "${plan:-null}" --arg source "${source}" --arg revision "${revision}" \
-    --arg current "${current}" --arg markers "${markers}"
+  jq_describe_earlier_attempt -nc --argjson plan "${plan:-null}" --arg source "${source}" --arg revision "${revision}"
 }
 
 # Prints the database nodes that are recorded in the etcd data to be restored, as JSON. The value is null if that data
@@ -6022,19 +6046,13 @@ jq_collect_facts() {
 
 # == describe-earlier-attempt.jq
 
-# Prints what an earlier attempt at phase 1 decided and restored. $plan has that attempt's promotion rule
-# and steps. Older releases saved these facts in marker files, which are passed in two other arguments:
-#   $current   the revision at which etcd lost its leader
-#   $markers   the names of the other marker files that exist
+# Prints what an earlier attempt at phase 1 decided and restored. $plan has that attempt's promotion rule and steps.
 jq_describe_earlier_attempt() {
   jq '
-    def has_marker($name): $markers | contains($name);
     {earlier: {
-      promotion: ($plan.promotion // if $current == "" then null else
-        {rule: "keep-primaries", reason: null, currentRevision: ($current | tonumber), runningHosts: [], lostHosts: []}
-        end),
-      wasHoldRequested: (has_marker("hold-promotions") or $plan.promotion.reason == "requested"),
-      invalidatesTokens: (has_marker("old-logins") or any($plan.steps[]?; . == "invalidate-tokens")),
+      promotion: $plan.promotion,
+      wasHoldRequested: ($plan.promotion.reason == "requested"),
+      invalidatesTokens: any($plan.steps[]?; . == "invalidate-tokens"),
       restored: (if $source == "" then null else {$source, revision: ($revision | tonumber)} end)}}' "$@"
 }
 

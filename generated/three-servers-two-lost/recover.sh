@@ -101,7 +101,7 @@ awk '/\r$/ { exit } /^main "\$@"$/ { whole = 1 } END { exit !whole }' "$0" || # 
 #   ---- status       the output of --status
 #   #### Core         the changes, guards and rules of the usual path, in the order in which they run
 #   #### Rarer core   the same for an unusual incident or a failure. A review can stop here
-#   #### Read-only    observing, waiting and printing. plan compile has checked that it changes nothing
+#   #### Read-only    observing, waiting and printing. plan compile has checked that it writes only working files
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with sh
@@ -1984,9 +1984,13 @@ report_progress() {
 # of verification, and the state of held nodes.
 dry_run_script_quietly() {
   local script="$1" role="$2" flags="$3"
-  local output errors error verdict label='ERROR' status=0
+  local errors error verdict label='ERROR' status=0
   if can_skip_dry_run "${role}"; then return 3; fi
-  output=$(dry_run_script "${script}" "${flags}" 2>&1) || status=$?
+  if is_one_of "${role}" verify promote; then
+    PLAN_GUIDED='brief-status' dry_run_script "${script}" "${flags}" || status=$?
+  else
+    PLAN_GUIDED='brief-status' dry_run_script "${script}" "${flags}" 2>/dev/null || status=$?
+  fi
   errors=$(read_reports error) || abort
   # Statuses 130, 137 and 143 mean that a signal ended the script, which handle_script_failure reports.
   if ! is_one_of "${status}" 0 3 130 137 143 && ! is_die_exit_status "${status}" && [[ -z "${errors}" ]]; then
@@ -1996,10 +2000,7 @@ dry_run_script_quietly() {
   if ((status == 78)) || [[ "${status}:${verdict}" == 75:?* || "${HAS_CREDENTIALS}" == 'no' ]]; then
     label='Found' # --status reports a refusal, a database problem or a new machine as a finding, not an error
   fi
-  if ! is_one_of "${status}" 0 3; then REMEDY=$(read_reports error .fix | sed -n '$s/this script/recover.sh/g; $p') || abort; fi
-  if is_one_of "${role}" verify promote; then
-    sed -E '/^$|  (Part: |ERROR: |Fix: |Already done$)|: dry run$/d' <<<"${output}" >&3 || abort
-  fi
+  if ! is_one_of "${status}" 0 3; then REMEDY=$(read_reports error .fix | tail -n 1) || abort; fi
   while IFS= read -r error; do
     if [[ -n "${error}" ]]; then info "${label}: ${error}"; fi
   done <<<"${errors}"
@@ -2135,7 +2136,7 @@ require_machine_up() {
 # own directory, $RUN_DIR. The restore plan there says what to do, and the record of steps says what has been done.
 #
 # Sets: LOST_HOST_ACTION_OF, PLAN, RECORDED, RUN_DIR
-# State in $RUN_DIR: before, current, fates, id, restore-plan.json, steps, undone
+# State in $RUN_DIR: before, current, fates, hold-promotions, id, old-logins, restore-plan.json, steps, undone
 # State in plan-recovery/, on disk or in etcd: incident
 
 # == decisions.sh
@@ -2944,11 +2945,11 @@ is_die_exit_status() {
   ((status >= 64 && status <= 78))
 }
 
-# Exits after a query has failed. The error names the value that could not be read, and the step that is unfinished.
+# Exits after a query has failed. The error names the function that has asked, and the step that is unfinished.
 exit_after_failed_query() {
   local status="$1" line="$2"
-  local subject='an answer' cause="status ${status}" caller="${FUNCNAME[2]}" option=''
-  local -a code etcd_failure=()
+  local cause="status ${status}" caller="${FUNCNAME[2]}" option=''
+  local -a etcd_failure=()
   if is_die_exit_status "${status}"; then exit "${status}"; fi
   if is_one_of "${caller}" 'is_true' 'has_match' 'is_successful'; then caller="${FUNCNAME[3]}" line="${BASH_LINENO[2]}"; fi
   if [[ -n "${SCRATCH:-}" && -e "${SCRATCH}/failed-etcd-request" ]]; then
@@ -2957,12 +2958,10 @@ exit_after_failed_query() {
   if is_listed "${line}" "${etcd_failure[0]:-}"; then
     die_timed_out "etcdctl ${etcd_failure[1]} failed" 'wait a minute, then run this script again'
   fi
-  mapfile -t -s "$((line - 1))" -n 1 code <"${SELF}"
-  if [[ "${code[0]:-}" =~ ([A-Za-z_]+)\+?=\$\( ]]; then subject="${BASH_REMATCH[1],,}"; fi
   if ((status > 128)); then cause="killed by signal $((status - 128))"; fi
   if ((status == 124)); then cause='timed out' option=" with --wait-factor $((4 * ${WAIT_FACTOR:-1}))"; fi
-  add_to_summary unread text="${subject}"
-  die 1 "could not read ${subject//_/ } for ${caller} (line ${line}, ${cause})" \
+  add_to_summary unread text="${caller}"
+  die 1 "could not read an answer for ${caller} (line ${line}, ${cause})" \
     "run this script again${option}, to finish what is left: ${CURRENT_STEP:-the preflight checks and all steps}"
 }
 
@@ -3480,6 +3479,9 @@ remind() {
 # Succeeds if recover.sh has started this script. recover.sh collects this script's reports on descriptor 8.
 is_run_by_recover_sh() { [[ -n "${PLAN_GUIDED:-}" ]]; }
 
+# Succeeds if this is a dry run for recover.sh --status, which prints any error itself, and needs no headings.
+is_run_for_status() { [[ "${PLAN_GUIDED:-}" == 'brief-status' ]]; }
+
 # Passes a report to recover.sh, as a line of JSON, for its prompts and its final summary. Each further argument is
 # NAME=VALUE. Does nothing without recover.sh.
 add_to_summary() {
@@ -3506,8 +3508,10 @@ die() {
 # Prints an error and its fix, and also saves them separately for recover.sh, the event log and triage.sh to read.
 report_error() {
   local problem="${1//$'\n'/ }" fix="$2"
-  info "ERROR: ${problem}"
-  info "Fix: ${fix}"
+  if ! is_run_for_status; then
+    info "ERROR: ${problem}"
+    info "Fix: ${fix}"
+  fi
   add_to_summary error text="${problem}" fix="${fix}"
   printf '%s\n' "${problem}" 2>/dev/null >>"${ERROR_FILE:-/dev/null}" || true
   printf '%s\n' "${fix}" 2>/dev/null >>"${FIX_FILE:-/dev/null}" || true
@@ -4635,6 +4639,37 @@ is_restoring_etcd() {
   [[ "${HOST}" == "${RECOVERY_HOST}" ]] && is_recovery_in_state begun restored started && ! has_finished_phase_4
 }
 
+# == earlier/state.sh
+# Presents the state that earlier releases of plan have left on a host in today's formats. The files themselves stay as
+# they are, because read-only scripts need these answers too.
+
+# Earlier releases left one file for each step, such as 05-remove-host-2-on-host-1.sh.done. Adds those steps to RECORDED.
+load_steps_of_earlier_release() {
+  local file name
+  local -A new_name_of=([clear]='client-clear' [restart]='client-restart' ['start-clients']='clients'
+    [returned]='reattach' [closed]='verify')
+  for file in "${RUN_DIR}"/{*.sh.done,started,cleared,joining,returned,closed,superseded,quorum-intact} \
+    "${RUN_DIR}"/{new-machine,new-node,deploying,from-backup}; do
+    if [[ ! -e "${file}" ]]; then continue; fi
+    name="${file##*/}"
+    if [[ "${name}" =~ ^([0-9]+-)?(.+)-on-"${HOST:-}"\.sh\.done$ ]]; then name="${BASH_REMATCH[2]}"; fi
+    RECORDED["${new_name_of["${name}"]:-${name}}"]=$(get_modification_time "${file}") || return
+  done
+  if [[ "${RUN_DIR##*/}" == *.undone* ]]; then RECORDED[undo]=0; fi # a rollback renamed the whole directory
+}
+
+# Earlier releases had no restore plan, and kept its decisions in marker files. Prints those as a restore plan, with only
+# the promotion rule and the steps. The file `current` has the revision at which etcd lost its leader.
+describe_plan_of_earlier_release() {
+  local rule='hold-all' revision='null' reason='null' steps=''
+  if has_recovery_file current; then rule='keep-primaries' revision=$(<"${RUN_DIR}/current") || return; fi
+  if has_recovery_file hold-promotions; then reason='"requested"'; fi
+  if has_recovery_file old-logins; then steps='"invalidate-tokens"'; fi
+  if [[ "${revision} ${reason} ${steps}" == 'null null ' ]]; then return 0; fi
+  printf '{"promotion": {"rule": "%s", "reason": %s, "currentRevision": %s, "runningHosts": [], "lostHosts": []}, "steps": [%s]}\n' \
+    "${rule}" "${reason}" "${revision:-null}" "${steps}"
+}
+
 # == incident.sh
 
 get_recovery_status_from_etcd() { etcdctl_timed get --print-value-only plan-recovery/incident; }
@@ -4686,7 +4721,7 @@ get_recovery_state() {
     echo quorum-intact
   elif [[ -n "${RECORDED[superseded]:-}" ]]; then
     echo superseded
-  elif [[ -n "${RECORDED[undo]:-}" || "${RUN_DIR##*/}" == *.undone* ]]; then
+  elif [[ -n "${RECORDED[undo]:-}" ]]; then
     echo rolled-back
   elif [[ -e "${RUN_DIR}/undone" ]]; then
     echo rolling-back
@@ -4771,18 +4806,22 @@ require_writable_plan_file() {
 
 # Prints a field of the restore plan that phase 1 has stored for this recovery, or nothing if it cannot be read.
 get_restore_plan_field() {
-  local filter="$1"
-  if [[ ! -e "${RUN_DIR}/restore-plan.json" ]]; then return 0; fi
-  jq -Rsrc "fromjson? | objects | ${filter} | values" "${RUN_DIR}/restore-plan.json"
+  local filter="fromjson? | objects | $1 | values"
+  local plan
+  if has_recovery_file restore-plan.json; then
+    jq -Rsrc "${filter}" "${RUN_DIR}/restore-plan.json"
+  else
+    plan=$(describe_plan_of_earlier_release) || return
+    if [[ -n "${plan}" ]]; then jq -Rsrc "${filter}" <<<"${plan}"; fi
+  fi
 }
 
-# Succeeds if the restored etcd data is known to name the current primaries, with no failover since. The restore plan
-# records that answer. Earlier releases had no restore plan, and recorded it in the marker file `current`.
+# Succeeds if the restored etcd data is known to name the current primaries, with no failover since.
 is_restored_data_current() {
   local rule
   if has_recorded_step doubted; then return 1; fi # phase 4 has overruled the restore plan
   rule=$(get_restore_plan_field .promotion.rule) || abort
-  [[ "${rule}" == 'keep-primaries' ]] || { [[ -z "${rule}" ]] && has_recovery_file current; }
+  [[ "${rule}" == 'keep-primaries' ]]
 }
 
 # == run-directory.sh
@@ -4889,20 +4928,6 @@ load_step_record() {
       *) RECORDED["${name}"]='' ;;
     esac
   done <"${RUN_DIR}/steps"
-}
-
-# Earlier releases left one file for each step, such as 05-remove-host-2-on-host-1.sh.done. Adds those steps to RECORDED.
-load_steps_of_earlier_release() {
-  local file name
-  local -A new_name_of=([clear]='client-clear' [restart]='client-restart' ['start-clients']='clients'
-    [returned]='reattach' [closed]='verify')
-  for file in "${RUN_DIR}"/{*.sh.done,started,cleared,joining,returned,closed,superseded,quorum-intact} \
-    "${RUN_DIR}"/{new-machine,new-node,deploying,from-backup}; do
-    if [[ ! -e "${file}" ]]; then continue; fi
-    name="${file##*/}"
-    if [[ "${name}" =~ ^([0-9]+-)?(.+)-on-"${HOST:-}"\.sh\.done$ ]]; then name="${BASH_REMATCH[2]}"; fi
-    RECORDED["${new_name_of["${name}"]:-${name}}"]=$(get_modification_time "${file}") || return
-  done
 }
 
 # ==== 6. Quorum =======================================================================================================
@@ -5541,8 +5566,9 @@ jq_format_effects() {
     [inputs | capture("^(?<subject>[^ ]+) [^ ]+ (?<outcome>.*)")] | in_order_by(.) | map(first) | [in_order_by(.subject)[][]]
     | if $all or length <= 14 then .
       else in_order_by(.outcome) | map({subject: (map(.subject) | abridge), outcome: .[0].outcome}) end
-    | ([0, (.[].subject | length | select(. <= 24))] | max) as $width
-    | .[] | "  \(.subject)\(" " * ([$width - (.subject | length), 0] | max + 2))\(.outcome)"' "$@"
+    # A merged row reads as a sentence, so its subject does not widen the first column.
+    | ([0, (.[].subject | select(contains(" ") | not) | length | select(. <= 24))] | max) as $width
+    | .[] | "  \(.subject)\(" " * ([$width + 2 - (.subject | length), 1] | max))\(.outcome)"' "$@"
 }
 
 # ==== 21. The restore plan ============================================================================================

@@ -59,6 +59,7 @@ show_steps() {
 
 print_title() {
   local title="${SCRIPT}${TARGET:+ --target ${TARGET}}"
+  if is_run_for_status; then return 0; fi
   print_review_section_title
   if ! is_dry_run; then
     if is_screen_quiet; then inform_once "${PART}: ${SCRIPT}"; fi
@@ -73,7 +74,7 @@ is_screen_quiet() { can_prompt_operator && [[ -z "${OPTIONS[--verbose]:-}" ]]; }
 # Under recover.sh, prints the heading of this script's part of AUDIT.md, unless the previous script was in that part.
 print_review_section_title() {
   local last
-  if ! is_run_by_recover_sh || is_screen_quiet; then return 0; fi
+  if ! is_run_by_recover_sh || is_screen_quiet || is_run_for_status; then return 0; fi
   last=$(grep -s '^{"kind":"part"' /dev/fd/8 | tail -n 1) || last=''
   if [[ "${last}" == *":\"${PART}\"}" ]]; then return 0; fi
   print_line "Part: ${PART}"

@@ -66,5 +66,11 @@ export function scriptTexts(plan: Plan): ReadonlyMap<string, string> {
 
 /** What the scripts for a plan say about themselves. */
 export function pagesOf(plan: Plan): ScriptSummaries {
-  return new Map([...scriptTexts(plan)].map(([path, text]) => [path, summarizeScript(text)]));
+  const scripts = plan.scripts.map(createScriptEmitter(plan, loadTemplates()).emit);
+  return new Map(
+    scripts.map(({ path, text, irreversible }) => [
+      path,
+      { ...summarizeScript(text), irreversible },
+    ]),
+  );
 }

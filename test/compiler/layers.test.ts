@@ -15,6 +15,7 @@ const layers = [
   'diagnostics/',
   'io/',
   'cluster/',
+  'record/entry.ts', // the current form into which earlier/ converts old logs
   'earlier/',
   'tools/',
   'evidence/',

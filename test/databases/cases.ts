@@ -5,7 +5,10 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { $ } from 'zx';
 
 const library = 'templates/functions';
-const modules = readdirSync(library).flatMap((subject) => ['-L', `${library}/${subject}`]);
+const modules = [...readdirSync(library), '05-state/earlier'].flatMap((subject) => [
+  '-L',
+  `${library}/${subject}`,
+]);
 
 export const runJq = (program: string, input: string, ...options: readonly string[]) =>
   $({ input })`jq -r ${modules} ${options} -f ${library}/${program}.jq`.text();

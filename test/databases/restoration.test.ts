@@ -118,7 +118,10 @@ test('restores the node that has backups, and copies the others from it', async 
 test('a deletion that keeps failing does not delay the restore of another database', async () => {
   const { cluster, joinHosts, reAdd } = await loseSite();
   joinHosts();
-  cluster.etcd.set('plan-recovery/restore/db2', cluster.etcd.get('plan-recovery/restore/db1') ?? '');
+  cluster.etcd.set(
+    'plan-recovery/restore/db2',
+    cluster.etcd.get('plan-recovery/restore/db1') ?? '',
+  );
   cluster.database.state = 'failed';
   expectExit(await reAdd(), 3, 'Delete database db1', /Restore database db2/u);
 });

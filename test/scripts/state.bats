@@ -7,7 +7,7 @@ bats_load_library bats-assert
 setup() {
   local library="${BATS_TEST_DIRNAME}/../../templates/functions"
   local file
-  for file in "${library}"/{01-base/{data-directory,files,failures,time},05-state/{steps,progress}}.sh; do
+  for file in "${library}"/{01-base/{data-directory,files,failures,time},05-state/{earlier/state,progress,restore-plan,run-directory,steps}}.sh; do
     # shellcheck source=/dev/null
     source "${file}"
   done
@@ -71,6 +71,25 @@ superseded    id undone superseded
 quorum-intact quorum-intact 07-verify-on-a.sh.done
 quorum-intact quorum-intact superseded
 ROWS
+}
+
+@test "the marker files of earlier releases count as a restore plan, until there is one" {
+  refute is_restored_data_current
+  echo 4324 >current
+  touch old-logins
+  assert is_restored_data_current
+  assert_equal "$(get_restore_plan_field '[.promotion.currentRevision, .steps[]]')" '[4324,"invalidate-tokens"]'
+  rm current
+  touch hold-promotions
+  assert_equal "$(get_restore_plan_field '.promotion | [.rule, .reason]')" '["hold-all","requested"]'
+  echo 4324 >current
+  echo '{"promotion": {"rule": "hold-all"}}' >restore-plan.json
+  refute is_restored_data_current
+}
+
+@test "a directory that an earlier release has renamed in a rollback counts as rolled back" {
+  mkdir -p plan-1.undone/id
+  assert_equal "$(get_recovery_state plan-1.undone)" rolled-back
 }
 
 @test "a step can be forgotten and recorded again, even if an earlier release has finished it" {

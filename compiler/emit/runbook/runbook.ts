@@ -11,15 +11,19 @@ import {
   getFirstRecoveryHost,
   listCommands,
 } from '../../plan/steps.ts';
-import type { ScriptSummary } from '../parts.ts';
 import { render } from '../render.ts';
 import { buildBackupView } from '../scripts/backup-view.ts';
 import type { Templates } from '../templates.ts';
 import { code, type Inline, joinSpans, sentence } from './inline.ts';
 import { listHostRequirements, listSettingWarnings } from './prerequisites.ts';
 
-/** Maps each script's path to its title and irreversible effects, as its header states them. */
-export type ScriptSummaries = ReadonlyMap<string, ScriptSummary>;
+export interface RunbookEntry {
+  readonly title: string;
+  readonly irreversible: string | undefined;
+}
+
+/** Maps each script's path to what the runbook says about it. */
+export type ScriptSummaries = ReadonlyMap<string, RunbookEntry>;
 
 /** The values shared by RUNBOOK.md and RUNBOOK.html. */
 export type RunbookView = ReturnType<typeof buildRunbookView>;
@@ -212,7 +216,8 @@ function groupBySshSession(plan: Plan, commands: readonly Command[], summaries: 
       return {
         command: formatCommand({ path, options }),
         title: [summary.title],
-        irreversible: summary.lasting && pointsOfNoReturn.has(role) ? [summary.lasting] : [],
+        irreversible:
+          summary.irreversible && pointsOfNoReturn.has(role) ? [summary.irreversible] : [],
         duration: estimateDuration(role, plan),
       };
     }),

@@ -40,7 +40,8 @@ export function arrangeChapters(
     },
     {
       title: 'Read-only',
-      summary: 'observing, waiting and printing. plan compile has checked that it changes nothing',
+      summary:
+        'observing, waiting and printing. plan compile has checked that it writes only working files',
       functions: linked.filter(({ name }) => !core.has(name)),
     },
   ].filter((chapter) => chapter.functions.length > 0);

@@ -29,6 +29,8 @@ export interface EmittedFile {
   readonly path: string;
   readonly mode: number;
   readonly text: string;
+  /** For the script of a job: what it does that cannot be undone, or an empty string. */
+  readonly irreversible?: string;
 }
 
 export type ScriptEmitter = ReturnType<typeof createScriptEmitter>;
@@ -110,7 +112,7 @@ export function createScriptEmitter(plan: Plan, templates: Templates) {
       runtime: getRuntime(role),
       isReadOnly,
     });
-    return { path, mode: 0o755, text };
+    return { path, mode: 0o755, text, irreversible };
   }
 
   /** Lists the changes that a kind of script can make on any host, with variables in place of host-specific values. */

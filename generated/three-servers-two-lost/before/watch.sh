@@ -304,6 +304,9 @@ info() {
 # Succeeds if recover.sh has started this script. recover.sh collects this script's reports on descriptor 8.
 is_run_by_recover_sh() { [[ -n "${PLAN_GUIDED:-}" ]]; }
 
+# Succeeds if this is a dry run for recover.sh --status, which prints any error itself, and needs no headings.
+is_run_for_status() { [[ "${PLAN_GUIDED:-}" == 'brief-status' ]]; }
+
 # Passes a report to recover.sh, as a line of JSON, for its prompts and its final summary. Each further argument is
 # NAME=VALUE. Does nothing without recover.sh.
 add_to_summary() {
@@ -322,8 +325,10 @@ die() {
 # Prints an error and its fix, and also saves them separately for recover.sh, the event log and triage.sh to read.
 report_error() {
   local problem="${1//$'\n'/ }" fix="$2"
-  info "ERROR: ${problem}"
-  info "Fix: ${fix}"
+  if ! is_run_for_status; then
+    info "ERROR: ${problem}"
+    info "Fix: ${fix}"
+  fi
   add_to_summary error text="${problem}" fix="${fix}"
   printf '%s\n' "${problem}" 2>/dev/null >>"${ERROR_FILE:-/dev/null}" || true
   printf '%s\n' "${fix}" 2>/dev/null >>"${FIX_FILE:-/dev/null}" || true
@@ -414,6 +419,25 @@ die_timed_out() {
 # Sets: RECORDED
 # State in $RUN_DIR: before, id, steps, undone
 
+# == earlier/state.sh
+# Presents the state that earlier releases of plan have left on a host in today's formats. The files themselves stay as
+# they are, because read-only scripts need these answers too.
+
+# Earlier releases left one file for each step, such as 05-remove-host-2-on-host-1.sh.done. Adds those steps to RECORDED.
+load_steps_of_earlier_release() {
+  local file name
+  local -A new_name_of=([clear]='client-clear' [restart]='client-restart' ['start-clients']='clients'
+    [returned]='reattach' [closed]='verify')
+  for file in "${RUN_DIR}"/{*.sh.done,started,cleared,joining,returned,closed,superseded,quorum-intact} \
+    "${RUN_DIR}"/{new-machine,new-node,deploying,from-backup}; do
+    if [[ ! -e "${file}" ]]; then continue; fi
+    name="${file##*/}"
+    if [[ "${name}" =~ ^([0-9]+-)?(.+)-on-"${HOST:-}"\.sh\.done$ ]]; then name="${BASH_REMATCH[2]}"; fi
+    RECORDED["${new_name_of["${name}"]:-${name}}"]=$(get_modification_time "${file}") || return
+  done
+  if [[ "${RUN_DIR##*/}" == *.undone* ]]; then RECORDED[undo]=0; fi # a rollback renamed the whole directory
+}
+
 # == progress.sh
 # Works out how far a recovery has come on this host, from its record of finished steps.
 # Two facts count even if the record lacks them: the original data has been set aside, and the start guard is open. A
@@ -432,7 +456,7 @@ get_recovery_state() {
     echo quorum-intact
   elif [[ -n "${RECORDED[superseded]:-}" ]]; then
     echo superseded
-  elif [[ -n "${RECORDED[undo]:-}" || "${RUN_DIR##*/}" == *.undone* ]]; then
+  elif [[ -n "${RECORDED[undo]:-}" ]]; then
     echo rolled-back
   elif [[ -e "${RUN_DIR}/undone" ]]; then
     echo rolling-back
@@ -509,20 +533,6 @@ load_step_record() {
       *) RECORDED["${name}"]='' ;;
     esac
   done <"${RUN_DIR}/steps"
-}
-
-# Earlier releases left one file for each step, such as 05-remove-host-2-on-host-1.sh.done. Adds those steps to RECORDED.
-load_steps_of_earlier_release() {
-  local file name
-  local -A new_name_of=([clear]='client-clear' [restart]='client-restart' ['start-clients']='clients'
-    [returned]='reattach' [closed]='verify')
-  for file in "${RUN_DIR}"/{*.sh.done,started,cleared,joining,returned,closed,superseded,quorum-intact} \
-    "${RUN_DIR}"/{new-machine,new-node,deploying,from-backup}; do
-    if [[ ! -e "${file}" ]]; then continue; fi
-    name="${file##*/}"
-    if [[ "${name}" =~ ^([0-9]+-)?(.+)-on-"${HOST:-}"\.sh\.done$ ]]; then name="${BASH_REMATCH[2]}"; fi
-    RECORDED["${new_name_of["${name}"]:-${name}}"]=$(get_modification_time "${file}") || return
-  done
 }
 
 # ==== 7. Archives =====================================================================================================

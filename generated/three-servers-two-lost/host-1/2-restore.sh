@@ -28,7 +28,7 @@ awk '/\r$/ { exit } /^main "\$@"$/ { whole = 1 } END { exit !whole }' "$0" || # 
 #   ---- main         the list of preflight checks, and the list of steps. Start here
 #   #### Core         the changes, guards and rules of the usual path, in the order in which they run
 #   #### Rarer core   the same for an unusual incident or a failure. A review can stop here
-#   #### Read-only    observing, waiting and printing. plan compile has checked that it changes nothing
+#   #### Read-only    observing, waiting and printing. plan compile has checked that it writes only working files
 #   ---- runtime      the dry run, the lock, the log and error handling, which the scripts share
 #
 # Changes, by step. Paths are relative to /data/pgedge/control-plane. Addresses are those of the inventory.
@@ -614,11 +614,11 @@ is_die_exit_status() {
   ((status >= 64 && status <= 78))
 }
 
-# Exits after a query has failed. The error names the value that could not be read, and the step that is unfinished.
+# Exits after a query has failed. The error names the function that has asked, and the step that is unfinished.
 exit_after_failed_query() {
   local status="$1" line="$2"
-  local subject='an answer' cause="status ${status}" caller="${FUNCNAME[2]}" option=''
-  local -a code etcd_failure=()
+  local cause="status ${status}" caller="${FUNCNAME[2]}" option=''
+  local -a etcd_failure=()
   if is_die_exit_status "${status}"; then exit "${status}"; fi
   if is_one_of "${caller}" 'is_true' 'has_match' 'is_successful'; then caller="${FUNCNAME[3]}" line="${BASH_LINENO[2]}"; fi
   if [[ -n "${SCRATCH:-}" && -e "${SCRATCH}/failed-etcd-request" ]]; then
@@ -627,12 +627,10 @@ exit_after_failed_query() {
   if is_listed "${line}" "${etcd_failure[0]:-}"; then
     die_timed_out "etcdctl ${etcd_failure[1]} failed" 'wait a minute, then run this script again'
   fi
-  mapfile -t -s "$((line - 1))" -n 1 code <"${SELF}"
-  if [[ "${code[0]:-}" =~ ([A-Za-z_]+)\+?=\$\( ]]; then subject="${BASH_REMATCH[1],,}"; fi
   if ((status > 128)); then cause="killed by signal $((status - 128))"; fi
   if ((status == 124)); then cause='timed out' option=" with --wait-factor $((4 * ${WAIT_FACTOR:-1}))"; fi
-  add_to_summary unread text="${subject}"
-  die 1 "could not read ${subject//_/ } for ${caller} (line ${line}, ${cause})" \
+  add_to_summary unread text="${caller}"
+  die 1 "could not read an answer for ${caller} (line ${line}, ${cause})" \
     "run this script again${option}, to finish what is left: ${CURRENT_STEP:-the preflight checks and all steps}"
 }
 
@@ -909,8 +907,22 @@ narrate() {
   if can_prompt_operator; then debug "${text}"; else info "${text}"; fi
 }
 
+# Prints a message only once per run of recover.sh, even if several of its scripts and dry runs report the same text.
+inform_once() {
+  local text="$1"
+  if is_run_by_recover_sh && format_json_object kind=said text="${text}" | grep -qsxFf - /dev/fd/8; then
+    debug "${text}"
+  else
+    info "${text}"
+    add_to_summary said text="${text}"
+  fi
+}
+
 # Succeeds if recover.sh has started this script. recover.sh collects this script's reports on descriptor 8.
 is_run_by_recover_sh() { [[ -n "${PLAN_GUIDED:-}" ]]; }
+
+# Succeeds if this is a dry run for recover.sh --status, which prints any error itself, and needs no headings.
+is_run_for_status() { [[ "${PLAN_GUIDED:-}" == 'brief-status' ]]; }
 
 # Passes a report to recover.sh, as a line of JSON, for its prompts and its final summary. Each further argument is
 # NAME=VALUE. Does nothing without recover.sh.
@@ -947,8 +959,10 @@ die() {
 # Prints an error and its fix, and also saves them separately for recover.sh, the event log and triage.sh to read.
 report_error() {
   local problem="${1//$'\n'/ }" fix="$2"
-  info "ERROR: ${problem}"
-  info "Fix: ${fix}"
+  if ! is_run_for_status; then
+    info "ERROR: ${problem}"
+    info "Fix: ${fix}"
+  fi
   add_to_summary error text="${problem}" fix="${fix}"
   printf '%s\n' "${problem}" 2>/dev/null >>"${ERROR_FILE:-/dev/null}" || true
   printf '%s\n' "${fix}" 2>/dev/null >>"${FIX_FILE:-/dev/null}" || true
@@ -1284,6 +1298,25 @@ replace_former_addresses() {
 
 # ==== 5. State ========================================================================================================
 
+# == earlier/state.sh
+# Presents the state that earlier releases of plan have left on a host in today's formats. The files themselves stay as
+# they are, because read-only scripts need these answers too.
+
+# Earlier releases left one file for each step, such as 05-remove-host-2-on-host-1.sh.done. Adds those steps to RECORDED.
+load_steps_of_earlier_release() {
+  local file name
+  local -A new_name_of=([clear]='client-clear' [restart]='client-restart' ['start-clients']='clients'
+    [returned]='reattach' [closed]='verify')
+  for file in "${RUN_DIR}"/{*.sh.done,started,cleared,joining,returned,closed,superseded,quorum-intact} \
+    "${RUN_DIR}"/{new-machine,new-node,deploying,from-backup}; do
+    if [[ ! -e "${file}" ]]; then continue; fi
+    name="${file##*/}"
+    if [[ "${name}" =~ ^([0-9]+-)?(.+)-on-"${HOST:-}"\.sh\.done$ ]]; then name="${BASH_REMATCH[2]}"; fi
+    RECORDED["${new_name_of["${name}"]:-${name}}"]=$(get_modification_time "${file}") || return
+  done
+  if [[ "${RUN_DIR##*/}" == *.undone* ]]; then RECORDED[undo]=0; fi # a rollback renamed the whole directory
+}
+
 # == phases.sh
 
 # Exits with status 0 if this phase is already done, or if the Control Plane has been started on the restored data.
@@ -1311,7 +1344,7 @@ get_recovery_state() {
     echo quorum-intact
   elif [[ -n "${RECORDED[superseded]:-}" ]]; then
     echo superseded
-  elif [[ -n "${RECORDED[undo]:-}" || "${RUN_DIR##*/}" == *.undone* ]]; then
+  elif [[ -n "${RECORDED[undo]:-}" ]]; then
     echo rolled-back
   elif [[ -e "${RUN_DIR}/undone" ]]; then
     echo rolling-back
@@ -1397,7 +1430,7 @@ has_recovery_file() {
 
 # Tells the operator that this script has nothing left to do, and exits with status 0.
 exit_already_done() {
-  if [[ -n "${PLAN_SCRATCH:-}" ]]; then exit 0; fi # the calling phase prints the message
+  if [[ -n "${PLAN_SCRATCH:-}" ]] || is_run_for_status; then exit 0; fi # the calling script says so itself
   if is_run_by_recover_sh; then info 'Already done'; else info "Already done. Next: ${NEXT}"; fi
   exit 0
 }
@@ -1500,20 +1533,6 @@ load_step_record() {
   done <"${RUN_DIR}/steps"
 }
 
-# Earlier releases left one file for each step, such as 05-remove-host-2-on-host-1.sh.done. Adds those steps to RECORDED.
-load_steps_of_earlier_release() {
-  local file name
-  local -A new_name_of=([clear]='client-clear' [restart]='client-restart' ['start-clients']='clients'
-    [returned]='reattach' [closed]='verify')
-  for file in "${RUN_DIR}"/{*.sh.done,started,cleared,joining,returned,closed,superseded,quorum-intact} \
-    "${RUN_DIR}"/{new-machine,new-node,deploying,from-backup}; do
-    if [[ ! -e "${file}" ]]; then continue; fi
-    name="${file##*/}"
-    if [[ "${name}" =~ ^([0-9]+-)?(.+)-on-"${HOST:-}"\.sh\.done$ ]]; then name="${BASH_REMATCH[2]}"; fi
-    RECORDED["${new_name_of["${name}"]:-${name}}"]=$(get_modification_time "${file}") || return
-  done
-}
-
 # ==== 6. Quorum =======================================================================================================
 
 # == stale-plan.sh
@@ -1591,9 +1610,10 @@ show_steps() {
 
 print_title() {
   local title="${SCRIPT}${TARGET:+ --target ${TARGET}}"
+  if is_run_for_status; then return 0; fi
   print_review_section_title
   if ! is_dry_run; then
-    if is_screen_quiet; then print_line "${PART}: ${title}"; fi
+    if is_screen_quiet; then inform_once "${PART}: ${SCRIPT}"; fi
     narrate "${title}"
   elif ! is_step_of_another_script; then
     narrate "${title}: dry run"
@@ -1605,7 +1625,7 @@ is_screen_quiet() { can_prompt_operator && [[ -z "${OPTIONS[--verbose]:-}" ]]; }
 # Under recover.sh, prints the heading of this script's part of AUDIT.md, unless the previous script was in that part.
 print_review_section_title() {
   local last
-  if ! is_run_by_recover_sh || is_screen_quiet; then return 0; fi
+  if ! is_run_by_recover_sh || is_screen_quiet || is_run_for_status; then return 0; fi
   last=$(grep -s '^{"kind":"part"' /dev/fd/8 | tail -n 1) || last=''
   if [[ "${last}" == *":\"${PART}\"}" ]]; then return 0; fi
   print_line "Part: ${PART}"

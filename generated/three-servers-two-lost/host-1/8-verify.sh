@@ -40,7 +40,7 @@ awk '/\r$/ { exit } /^main "\$@"$/ { whole = 1 } END { exit !whole }' "$0" || # 
 #   ---- main         the list of preflight checks, and the list of steps. Start here
 #   #### Core         the changes, guards and rules of the usual path, in the order in which they run
 #   #### Rarer core   the same for an unusual incident or a failure. A review can stop here
-#   #### Read-only    observing, waiting and printing. plan compile has checked that it changes nothing
+#   #### Read-only    observing, waiting and printing. plan compile has checked that it writes only working files
 #   ---- runtime      the dry run, the lock, the log and error handling, which the scripts share
 #
 # Changes, by step. Paths are relative to /data/pgedge/control-plane. Addresses are those of the inventory.
@@ -494,7 +494,7 @@ stop_latest_job_and_exit() {
 # own directory, $RUN_DIR. The restore plan there says what to do, and the record of steps says what has been done.
 #
 # Sets: ETCDCTL_ENDPOINTS, RECORDED, RECOVERY_ID, RUN_DIR
-# State in $RUN_DIR: before, current, restore-plan.json, steps, undone
+# State in $RUN_DIR: before, current, hold-promotions, old-logins, restore-plan.json, steps, undone
 # State in plan-recovery/, on disk or in etcd: incident
 
 # == run-directory.sh
@@ -1260,6 +1260,12 @@ jq_assess_database() {
       (.nodes[] | select(.replayed) | "\(.node) may have applied transactions twice"),
       (select(.notes != "" and .notes != .verdict.notes) | "a saved warning says that rows may be missing"),
       (select(.verdict.is_unfinished) | "the last comparison is unfinished");
+    # Whether an earlier release has approved this difference between the schemas. Those releases stored the lines of the
+    # sentence that is built here, instead of JSON, so its wording is a stored format.
+    def was_approved_in_words($approved):
+      (if .part == "" then .object else "the \(.part) of \(.object)" end) + " is "
+        + (.variants | map("\(.value // "missing") on \(.nodes | join(" and "))") | join(", but "))
+      | (. / "\n") - $approved == [];
     # Turns a difference from compare-schemas.jq into a sentence for the operator. No code depends on the wording.
     def describe_difference:
       (if .part == "" then .object else "the \(.part) of \(.object)" end) + " is "
@@ -1506,8 +1512,10 @@ jq_assess_database() {
           "\(.name) has been promoted, and not yet compared with all other nodes"; "run bash recover.sh when they are up"),
         rule("no-backup"; "at risk"; .lacks_backup; "\(.name) has no backup yet"; "run bash recover.sh here")
           + {about: [.name]}),
-      ((.removed_hosts - .postponed_hosts)[]
-        | rule("host-removed"; "incomplete"; true; "\(.) was removed"; "once it has joined again, run bash recover.sh here")),
+      (.removed_hosts - .postponed_hosts
+        | rule("host-removed"; "incomplete"; length == 1; "\(first) was removed"; "once it has joined again, run bash recover.sh here"),
+          rule("host-removed"; "incomplete"; length > 1; "\(join(", ")) were removed";
+            "once they have joined again, run bash recover.sh here")),
       (.postponed_hosts[]
         | rule("host-postponed"; "incomplete"; true; "\(.) is waiting for its replicas or services"; "run bash recover.sh here"));
 
@@ -1522,12 +1530,8 @@ jq_assess_database() {
       rule("repair-note"; "repair"; $notes != []; "when you have dealt with the warnings above (see Repairing a node in databases.md), "
         + "close them with --accept on the recovery host"; empty);
 
-    # Whether the operator has approved a difference between the schemas. etcd has each approved difference as a
-    # line of JSON. Earlier releases stored the lines of the sentence that is built here, so it must not change.
-    def is_approved_difference($approved):
-      ((if .part == "" then .object else "the \(.part) of \(.object)" end) + " is "
-        + (.variants | map("\(.value // "missing") on \(.nodes | join(" and "))") | join(", but "))) as $sentence
-      | [tojson] - $approved == [] or ($sentence / "\n") - $approved == [];
+    # Whether the operator has approved a difference between the schemas. etcd has each approved one as a line of JSON.
+    def is_approved_difference($approved): [tojson] - $approved == [] or was_approved_in_words($approved);
 
     # Reports differences between the nodes'\'' schemas. Verification looks twice before it reports a difference,
     # because a migration may still be replicating.
@@ -2385,11 +2389,11 @@ is_die_exit_status() {
   ((status >= 64 && status <= 78))
 }
 
-# Exits after a query has failed. The error names the value that could not be read, and the step that is unfinished.
+# Exits after a query has failed. The error names the function that has asked, and the step that is unfinished.
 exit_after_failed_query() {
   local status="$1" line="$2"
-  local subject='an answer' cause="status ${status}" caller="${FUNCNAME[2]}" option=''
-  local -a code etcd_failure=()
+  local cause="status ${status}" caller="${FUNCNAME[2]}" option=''
+  local -a etcd_failure=()
   if is_die_exit_status "${status}"; then exit "${status}"; fi
   if is_one_of "${caller}" 'is_true' 'has_match' 'is_successful'; then caller="${FUNCNAME[3]}" line="${BASH_LINENO[2]}"; fi
   if [[ -n "${SCRATCH:-}" && -e "${SCRATCH}/failed-etcd-request" ]]; then
@@ -2398,12 +2402,10 @@ exit_after_failed_query() {
   if is_listed "${line}" "${etcd_failure[0]:-}"; then
     die_timed_out "etcdctl ${etcd_failure[1]} failed" 'wait a minute, then run this script again'
   fi
-  mapfile -t -s "$((line - 1))" -n 1 code <"${SELF}"
-  if [[ "${code[0]:-}" =~ ([A-Za-z_]+)\+?=\$\( ]]; then subject="${BASH_REMATCH[1],,}"; fi
   if ((status > 128)); then cause="killed by signal $((status - 128))"; fi
   if ((status == 124)); then cause='timed out' option=" with --wait-factor $((4 * ${WAIT_FACTOR:-1}))"; fi
-  add_to_summary unread text="${subject}"
-  die 1 "could not read ${subject//_/ } for ${caller} (line ${line}, ${cause})" \
+  add_to_summary unread text="${caller}"
+  die 1 "could not read an answer for ${caller} (line ${line}, ${cause})" \
     "run this script again${option}, to finish what is left: ${CURRENT_STEP:-the preflight checks and all steps}"
 }
 
@@ -2921,6 +2923,9 @@ remind() {
 # Succeeds if recover.sh has started this script. recover.sh collects this script's reports on descriptor 8.
 is_run_by_recover_sh() { [[ -n "${PLAN_GUIDED:-}" ]]; }
 
+# Succeeds if this is a dry run for recover.sh --status, which prints any error itself, and needs no headings.
+is_run_for_status() { [[ "${PLAN_GUIDED:-}" == 'brief-status' ]]; }
+
 # Passes a report to recover.sh, as a line of JSON, for its prompts and its final summary. Each further argument is
 # NAME=VALUE. Does nothing without recover.sh.
 add_to_summary() {
@@ -2962,8 +2967,10 @@ die() {
 # Prints an error and its fix, and also saves them separately for recover.sh, the event log and triage.sh to read.
 report_error() {
   local problem="${1//$'\n'/ }" fix="$2"
-  info "ERROR: ${problem}"
-  info "Fix: ${fix}"
+  if ! is_run_for_status; then
+    info "ERROR: ${problem}"
+    info "Fix: ${fix}"
+  fi
   add_to_summary error text="${problem}" fix="${fix}"
   printf '%s\n' "${problem}" 2>/dev/null >>"${ERROR_FILE:-/dev/null}" || true
   printf '%s\n' "${fix}" 2>/dev/null >>"${FIX_FILE:-/dev/null}" || true
@@ -4172,6 +4179,37 @@ wait_for_service() {
 
 # ==== 5. State ========================================================================================================
 
+# == earlier/state.sh
+# Presents the state that earlier releases of plan have left on a host in today's formats. The files themselves stay as
+# they are, because read-only scripts need these answers too.
+
+# Earlier releases left one file for each step, such as 05-remove-host-2-on-host-1.sh.done. Adds those steps to RECORDED.
+load_steps_of_earlier_release() {
+  local file name
+  local -A new_name_of=([clear]='client-clear' [restart]='client-restart' ['start-clients']='clients'
+    [returned]='reattach' [closed]='verify')
+  for file in "${RUN_DIR}"/{*.sh.done,started,cleared,joining,returned,closed,superseded,quorum-intact} \
+    "${RUN_DIR}"/{new-machine,new-node,deploying,from-backup}; do
+    if [[ ! -e "${file}" ]]; then continue; fi
+    name="${file##*/}"
+    if [[ "${name}" =~ ^([0-9]+-)?(.+)-on-"${HOST:-}"\.sh\.done$ ]]; then name="${BASH_REMATCH[2]}"; fi
+    RECORDED["${new_name_of["${name}"]:-${name}}"]=$(get_modification_time "${file}") || return
+  done
+  if [[ "${RUN_DIR##*/}" == *.undone* ]]; then RECORDED[undo]=0; fi # a rollback renamed the whole directory
+}
+
+# Earlier releases had no restore plan, and kept its decisions in marker files. Prints those as a restore plan, with only
+# the promotion rule and the steps. The file `current` has the revision at which etcd lost its leader.
+describe_plan_of_earlier_release() {
+  local rule='hold-all' revision='null' reason='null' steps=''
+  if has_recovery_file current; then rule='keep-primaries' revision=$(<"${RUN_DIR}/current") || return; fi
+  if has_recovery_file hold-promotions; then reason='"requested"'; fi
+  if has_recovery_file old-logins; then steps='"invalidate-tokens"'; fi
+  if [[ "${revision} ${reason} ${steps}" == 'null null ' ]]; then return 0; fi
+  printf '{"promotion": {"rule": "%s", "reason": %s, "currentRevision": %s, "runningHosts": [], "lostHosts": []}, "steps": [%s]}\n' \
+    "${rule}" "${reason}" "${revision:-null}" "${steps}"
+}
+
 # == incident.sh
 
 get_recovery_status_from_etcd() { etcdctl_timed get --print-value-only plan-recovery/incident; }
@@ -4211,7 +4249,7 @@ get_recovery_state() {
     echo quorum-intact
   elif [[ -n "${RECORDED[superseded]:-}" ]]; then
     echo superseded
-  elif [[ -n "${RECORDED[undo]:-}" || "${RUN_DIR##*/}" == *.undone* ]]; then
+  elif [[ -n "${RECORDED[undo]:-}" ]]; then
     echo rolled-back
   elif [[ -e "${RUN_DIR}/undone" ]]; then
     echo rolling-back
@@ -4274,18 +4312,22 @@ has_started_restored_cluster() { has_recovery_stage started finished; }
 
 # Prints a field of the restore plan that phase 1 has stored for this recovery, or nothing if it cannot be read.
 get_restore_plan_field() {
-  local filter="$1"
-  if [[ ! -e "${RUN_DIR}/restore-plan.json" ]]; then return 0; fi
-  jq -Rsrc "fromjson? | objects | ${filter} | values" "${RUN_DIR}/restore-plan.json"
+  local filter="fromjson? | objects | $1 | values"
+  local plan
+  if has_recovery_file restore-plan.json; then
+    jq -Rsrc "${filter}" "${RUN_DIR}/restore-plan.json"
+  else
+    plan=$(describe_plan_of_earlier_release) || return
+    if [[ -n "${plan}" ]]; then jq -Rsrc "${filter}" <<<"${plan}"; fi
+  fi
 }
 
-# Succeeds if the restored etcd data is known to name the current primaries, with no failover since. The restore plan
-# records that answer. Earlier releases had no restore plan, and recorded it in the marker file `current`.
+# Succeeds if the restored etcd data is known to name the current primaries, with no failover since.
 is_restored_data_current() {
   local rule
   if has_recorded_step doubted; then return 1; fi # phase 4 has overruled the restore plan
   rule=$(get_restore_plan_field .promotion.rule) || abort
-  [[ "${rule}" == 'keep-primaries' ]] || { [[ -z "${rule}" ]] && has_recovery_file current; }
+  [[ "${rule}" == 'keep-primaries' ]]
 }
 
 # == run-directory.sh
@@ -4305,7 +4347,7 @@ touch_recovery_file() {
 
 # Tells the operator that this script has nothing left to do, and exits with status 0.
 exit_already_done() {
-  if [[ -n "${PLAN_SCRATCH:-}" ]]; then exit 0; fi # the calling phase prints the message
+  if [[ -n "${PLAN_SCRATCH:-}" ]] || is_run_for_status; then exit 0; fi # the calling script says so itself
   if is_run_by_recover_sh; then info 'Already done'; else info "Already done. Next: ${NEXT}"; fi
   exit 0
 }
@@ -4397,20 +4439,6 @@ load_step_record() {
       *) RECORDED["${name}"]='' ;;
     esac
   done <"${RUN_DIR}/steps"
-}
-
-# Earlier releases left one file for each step, such as 05-remove-host-2-on-host-1.sh.done. Adds those steps to RECORDED.
-load_steps_of_earlier_release() {
-  local file name
-  local -A new_name_of=([clear]='client-clear' [restart]='client-restart' ['start-clients']='clients'
-    [returned]='reattach' [closed]='verify')
-  for file in "${RUN_DIR}"/{*.sh.done,started,cleared,joining,returned,closed,superseded,quorum-intact} \
-    "${RUN_DIR}"/{new-machine,new-node,deploying,from-backup}; do
-    if [[ ! -e "${file}" ]]; then continue; fi
-    name="${file##*/}"
-    if [[ "${name}" =~ ^([0-9]+-)?(.+)-on-"${HOST:-}"\.sh\.done$ ]]; then name="${BASH_REMATCH[2]}"; fi
-    RECORDED["${new_name_of["${name}"]:-${name}}"]=$(get_modification_time "${file}") || return
-  done
 }
 
 # ==== 6. Quorum =======================================================================================================
@@ -4702,7 +4730,7 @@ must_write_corrected_stack() {
 }
 
 warn_about_outdated_stack_file() {
-  local name node host file="${STACK_PATH}" is_outdated='no' removed=''
+  local name node host file="${STACK_PATH}" is_outdated='no' unpinned='' removed=''
   local -a pin_files=("${RUN_DIR}/pins")
   if [[ -n "${CORRECTED_STACK}" ]]; then
     remind "${STACK_PATH} still refers to replaced Swarm nodes or old IP addresses, and deploying it can lose quorum again. Replace every copy of it with ${STACK_PATH}.corrected"
@@ -4711,10 +4739,13 @@ warn_about_outdated_stack_file() {
   if [[ -f "${file}" ]]; then pin_files+=("${file}"); fi
   while read -r name node; do
     if has_recovery_file pins && ! has_match -F -- "${node}" "${pin_files[@]}"; then
-      remind "before the next deploy, pin service ${name} to node.id==${node} in your stack file, or the deploy will stop that service"
-      is_outdated='yes'
+      unpinned+="${unpinned:+, }${name} to node.id==${node}"
     fi
   done <<<"${PINS}"
+  if [[ -n "${unpinned}" ]]; then
+    remind "before the next deploy, pin these services in your stack file, or the deploy will stop them: ${unpinned}"
+    is_outdated='yes'
+  fi
   if [[ "${is_outdated}" == 'yes' ]]; then report_deploy_command "${file}"; fi
   for host in "${HOSTS[@]}"; do
     if ! is_registered "${host}"; then removed+="${removed:+ or }${host}"; fi
@@ -6662,9 +6693,10 @@ show_steps() {
 
 print_title() {
   local title="${SCRIPT}${TARGET:+ --target ${TARGET}}"
+  if is_run_for_status; then return 0; fi
   print_review_section_title
   if ! is_dry_run; then
-    if is_screen_quiet; then print_line "${PART}: ${title}"; fi
+    if is_screen_quiet; then inform_once "${PART}: ${SCRIPT}"; fi
     narrate "${title}"
   elif ! is_step_of_another_script; then
     narrate "${title}: dry run"
@@ -6676,7 +6708,7 @@ is_screen_quiet() { can_prompt_operator && [[ -z "${OPTIONS[--verbose]:-}" ]]; }
 # Under recover.sh, prints the heading of this script's part of AUDIT.md, unless the previous script was in that part.
 print_review_section_title() {
   local last
-  if ! is_run_by_recover_sh || is_screen_quiet; then return 0; fi
+  if ! is_run_by_recover_sh || is_screen_quiet || is_run_for_status; then return 0; fi
   last=$(grep -s '^{"kind":"part"' /dev/fd/8 | tail -n 1) || last=''
   if [[ "${last}" == *":\"${PART}\"}" ]]; then return 0; fi
   print_line "Part: ${PART}"

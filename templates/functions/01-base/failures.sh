@@ -16,11 +16,11 @@ is_die_exit_status() {
   ((status >= 64 && status <= 78))
 }
 
-# Exits after a query has failed. The error names the value that could not be read, and the step that is unfinished.
+# Exits after a query has failed. The error names the function that has asked, and the step that is unfinished.
 exit_after_failed_query() {
   local status="$1" line="$2"
-  local subject='an answer' cause="status ${status}" caller="${FUNCNAME[2]}" option=''
-  local -a code etcd_failure=()
+  local cause="status ${status}" caller="${FUNCNAME[2]}" option=''
+  local -a etcd_failure=()
   if is_die_exit_status "${status}"; then exit "${status}"; fi
   if is_one_of "${caller}" 'is_true' 'has_match' 'is_successful'; then caller="${FUNCNAME[3]}" line="${BASH_LINENO[2]}"; fi
   if [[ -n "${SCRATCH:-}" && -e "${SCRATCH}/failed-etcd-request" ]]; then
@@ -29,12 +29,10 @@ exit_after_failed_query() {
   if is_listed "${line}" "${etcd_failure[0]:-}"; then
     die_timed_out "etcdctl ${etcd_failure[1]} failed" 'wait a minute, then run this script again'
   fi
-  mapfile -t -s "$((line - 1))" -n 1 code <"${SELF}"
-  if [[ "${code[0]:-}" =~ ([A-Za-z_]+)\+?=\$\( ]]; then subject="${BASH_REMATCH[1],,}"; fi
   if ((status > 128)); then cause="killed by signal $((status - 128))"; fi
   if ((status == 124)); then cause='timed out' option=" with --wait-factor $((4 * ${WAIT_FACTOR:-1}))"; fi
-  add_to_summary unread text="${subject}"
-  die 1 "could not read ${subject//_/ } for ${caller} (line ${line}, ${cause})" \
+  add_to_summary unread text="${caller}"
+  die 1 "could not read an answer for ${caller} (line ${line}, ${cause})" \
     "run this script again${option}, to finish what is left: ${CURRENT_STEP:-the preflight checks and all steps}"
 }
 

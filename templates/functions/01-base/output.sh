@@ -60,6 +60,9 @@ remind() {
 # Succeeds if recover.sh has started this script. recover.sh collects this script's reports on descriptor 8.
 is_run_by_recover_sh() { [[ -n "${PLAN_GUIDED:-}" ]]; }
 
+# Succeeds if this is a dry run for recover.sh --status, which prints any error itself, and needs no headings.
+is_run_for_status() { [[ "${PLAN_GUIDED:-}" == 'brief-status' ]]; }
+
 # Passes a report to recover.sh, as a line of JSON, for its prompts and its final summary. Each further argument is
 # NAME=VALUE. Does nothing without recover.sh.
 add_to_summary() {
@@ -111,8 +114,10 @@ die() {
 # Prints an error and its fix, and also saves them separately for recover.sh, the event log and triage.sh to read.
 report_error() {
   local problem="${1//$'\n'/ }" fix="$2"
-  info "ERROR: ${problem}"
-  info "Fix: ${fix}"
+  if ! is_run_for_status; then
+    info "ERROR: ${problem}"
+    info "Fix: ${fix}"
+  fi
   add_to_summary error text="${problem}" fix="${fix}"
   printf '%s\n' "${problem}" 2>/dev/null >>"${ERROR_FILE:-/dev/null}" || true
   printf '%s\n' "${fix}" 2>/dev/null >>"${FIX_FILE:-/dev/null}" || true

@@ -26,8 +26,7 @@ save_phase_1_checkpoint() {
   digest=$(get_data_digest "${original}")
   uptime=$(get_uptime)
   record_step prepare "${RESTORE[checksum]} ${uptime} ${digest}"
-  # Earlier releases saved this information in plan-recovery/seal. Delete that file, which is now out of date.
-  if [[ -e plan-recovery/seal ]]; then run rm -- plan-recovery/seal; fi
+  remove_outdated_seal
 }
 
 # Sets APPLIED_PLAN, APPLIED_UPTIME and ORIGINAL_DIGEST from what phase 1 saved. They are empty if it has not finished.

@@ -15,7 +15,7 @@ get_recovery_state() {
     echo quorum-intact
   elif [[ -n "${RECORDED[superseded]:-}" ]]; then
     echo superseded
-  elif [[ -n "${RECORDED[undo]:-}" || "${RUN_DIR##*/}" == *.undone* ]]; then
+  elif [[ -n "${RECORDED[undo]:-}" ]]; then
     echo rolled-back
   elif [[ -e "${RUN_DIR}/undone" ]]; then
     echo rolling-back

@@ -60,18 +60,22 @@ require_unexpired_plan() {
 
 # Prints a field of the restore plan that phase 1 has stored for this recovery, or nothing if it cannot be read.
 get_restore_plan_field() {
-  local filter="$1"
-  if [[ ! -e "${RUN_DIR}/restore-plan.json" ]]; then return 0; fi
-  jq -Rsrc "fromjson? | objects | ${filter} | values" "${RUN_DIR}/restore-plan.json"
+  local filter="fromjson? | objects | $1 | values"
+  local plan
+  if has_recovery_file restore-plan.json; then
+    jq -Rsrc "${filter}" "${RUN_DIR}/restore-plan.json"
+  else
+    plan=$(describe_plan_of_earlier_release) || return
+    if [[ -n "${plan}" ]]; then jq -Rsrc "${filter}" <<<"${plan}"; fi
+  fi
 }
 
-# Succeeds if the restored etcd data is known to name the current primaries, with no failover since. The restore plan
-# records that answer. Earlier releases had no restore plan, and recorded it in the marker file `current`.
+# Succeeds if the restored etcd data is known to name the current primaries, with no failover since.
 is_restored_data_current() {
   local rule
   if has_recorded_step doubted; then return 1; fi # phase 4 has overruled the restore plan
   rule=$(get_restore_plan_field .promotion.rule) || abort
-  [[ "${rule}" == 'keep-primaries' ]] || { [[ -z "${rule}" ]] && has_recovery_file current; }
+  [[ "${rule}" == 'keep-primaries' ]]
 }
 
 # Succeeds if this recovery restores a backup, rather than this host's own etcd data.

@@ -15,7 +15,7 @@ touch_recovery_file() {
 
 # Tells the operator that this script has nothing left to do, and exits with status 0.
 exit_already_done() {
-  if [[ -n "${PLAN_SCRATCH:-}" ]]; then exit 0; fi # the calling phase prints the message
+  if [[ -n "${PLAN_SCRATCH:-}" ]] || is_run_for_status; then exit 0; fi # the calling script says so itself
   if is_run_by_recover_sh; then info 'Already done'; else info "Already done. Next: ${NEXT}"; fi
   exit 0
 }
@@ -202,11 +202,7 @@ is_unfinished_recovery_dir() {
   if [[ ! -e "${directory}/before/etcd" ]]; then return 1; fi
   state=$(get_recovery_state "${directory}") || abort
   if [[ "${state}" == 'cleared' ]]; then
-    # Check the host's data to see whether it has rejoined, because earlier releases left no marker file for that. The
-    # recovery is unfinished if the host has no etcd WAL, or is still configured as a client.
-    [[ ! -d etcd/member/wal ]] || {
-      [[ -s generated.config.json ]] && is_true -Rs '[fromjson? | .etcd_mode?] == ["client"]' generated.config.json
-    }
+    ! has_rejoined_without_record
   else
     is_one_of "${state}" restored rolling-back
   fi

@@ -14,6 +14,7 @@
 include "etcd-servers";
 include "failovers";
 include "reasons";
+include "schema-approvals";
 include "schema-difference";
 
 # Returns a finding with the text "cause: remedy" if the condition holds, or else nothing.
@@ -275,12 +276,8 @@ def saved_warning_rules($notes): ($notes[] | rule("repair-note"; "repair"; . != 
   rule("repair-note"; "repair"; $notes != []; "when you have dealt with the warnings above (see Repairing a node in databases.md), "
     + "close them with --accept on the recovery host"; empty);
 
-# Whether the operator has approved a difference between the schemas. etcd has each approved difference as a
-# line of JSON. Earlier releases stored the lines of the sentence that is built here, so it must not change.
-def is_approved_difference($approved):
-  ((if .part == "" then .object else "the \(.part) of \(.object)" end) + " is "
-    + (.variants | map("\(.value // "missing") on \(.nodes | join(" and "))") | join(", but "))) as $sentence
-  | [tojson] - $approved == [] or ($sentence / "\n") - $approved == [];
+# Whether the operator has approved a difference between the schemas. etcd has each approved one as a line of JSON.
+def is_approved_difference($approved): [tojson] - $approved == [] or was_approved_in_words($approved);
 
 # Reports differences between the nodes' schemas. Verification looks twice before it reports a difference,
 # because a migration may still be replicating.

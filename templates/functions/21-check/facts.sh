@@ -97,18 +97,13 @@ describe_backup() {
     "${SCRATCH}/backup/manifest.json"
 }
 
-# If phase 1 of this recovery has run before, prints what that run decided and restored, as JSON. Reads that run's
-# restore plan, and also its marker files, which earlier releases of plan wrote instead.
+# If phase 1 of this recovery has run before, prints what that run decided and restored, as JSON.
 describe_earlier_attempt() {
-  local plan source='' revision='' current='' markers=''
+  local plan source='' revision=''
   if [[ ! -d "${RUN_DIR}" ]]; then return 0; fi
   plan=$(get_restore_plan_field '{promotion, steps}')
   if [[ "${SOURCE}" == 'restored' ]]; then source=$(<"${RUN_DIR}/source") revision=$(<"${RUN_DIR}/revision"); fi
-  if has_recovery_file current; then current=$(<"${RUN_DIR}/current"); fi
-  if has_recovery_file hold-promotions; then markers+=' hold-promotions'; fi
-  if has_recovery_file old-logins; then markers+=' old-logins'; fi
-  jq_describe_earlier_attempt -nc --argjson plan "${plan:-null}" --arg source "${source}" --arg revision "${revision}" \
-    --arg current "${current}" --arg markers "${markers}"
+  jq_describe_earlier_attempt -nc --argjson plan "${plan:-null}" --arg source "${source}" --arg revision "${revision}"
 }
 
 # Prints the database nodes that are recorded in the etcd data to be restored, as JSON. The value is null if that data

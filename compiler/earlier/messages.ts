@@ -1,6 +1,6 @@
 // Extracts the facts for a post-mortem from the messages of one script run, in a log of plan 0.7.0 or earlier.
 
-import type { Finding } from './entry.ts';
+import type { Finding } from '../record/entry.ts';
 
 export interface Message {
   readonly time: string;

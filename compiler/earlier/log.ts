@@ -1,9 +1,9 @@
 // Parses a log that plan 0.7.0 or earlier wrote, and extracts each script run. Such a log has no JSON events, only
 // lines of the form `TIME  SCRIPT  MESSAGE`.
 
-import { parseOldScriptNamesInLog } from '../earlier/names.ts';
-import { extractFactsFromMessages, extractMessageFacts, type Message } from './earlier-messages.ts';
-import type { Entry } from './entry.ts';
+import type { Entry } from '../record/entry.ts';
+import { extractFactsFromMessages, extractMessageFacts, type Message } from './messages.ts';
+import { parseOldScriptNamesInLog } from './names.ts';
 
 const logLine =
   /^(\d{4}-\d\d-\d\d) (\d\d:\d\d:\d\d[+-]\d{4}) {2}(\S+-on-\S+\.sh|recover\.sh) {2}(.*)$/gmu;
