@@ -40,7 +40,9 @@ function listRows(schema: Schema, prefix = ''): readonly string[] {
     const fallback = field.default ?? asRecord(schema.default)[key] ?? null;
     const unit = field['x-unit']?.match(/^(seconds|percent)$/u) ? ` ${field['x-unit']}` : '';
     const choices = fields.flatMap((each) => each.enum ?? each.const ?? []);
-    const values = choices.length > 0 ? choices : (field.examples ?? []).slice(0, 1);
+    const isSelfEvident = fallback !== null || /^(?:notes|because)$/u.test(key);
+    const examples = isSelfEvident ? [] : (field.examples ?? []).slice(0, 1);
+    const values = choices.length > 0 ? choices : examples;
     const cells = [
       `\`${path}\``,
       typeof fallback === 'object' ? required : formatValue(fallback) + unit,

@@ -126,7 +126,13 @@ export async function stopInstance(
   instance: Instance,
 ): Promise<void> {
   const { database, host } = instance;
-  const path = `/v1/databases/${database}/instances/${await getInstanceId(cluster, instance)}/stop-instance`;
+  const id = await getInstanceId(cluster, instance);
+  // Just after an upgrade, the API has no status of the instance yet, and refuses to stop it.
+  await until(`a status of ${id}`, 120, async () => {
+    const { instances } = await getDatabase(cluster, 'host-1', database);
+    return instances.some((one) => one.id === id && one.state !== 'unknown') || null;
+  });
+  const path = `/v1/databases/${database}/instances/${id}/stop-instance`;
   await runTask(cluster, database, 'POST', `${path}?force=true`);
   const node = findNode(databases, instance);
   if (node.host_ids.some((other) => other !== host)) await query(cluster, node, 'SELECT 1');

@@ -15,7 +15,7 @@ export type Observation = {
 
 type DatabaseRecord = {
   readonly spec: Spec;
-  readonly instances: readonly Readonly<Record<'id' | 'node_name' | 'host_id', string>>[];
+  readonly instances: readonly Readonly<Record<'id' | 'node_name' | 'host_id' | 'state', string>>[];
 };
 
 export async function getDatabase(
