@@ -4069,11 +4069,11 @@ describe_plan_of_earlier_release() {
     "${rule}" "${reason}" "${revision:-null}" "${steps}"
 }
 
-# Earlier releases did not record that a host had rejoined. It has, once it has an etcd WAL and is not configured as a
-# client.
-has_rejoined_without_record() {
-  [[ -d etcd/member/wal ]] || return
-  [[ ! -s generated.config.json ]] || ! is_true -Rs '[fromjson? | .etcd_mode?] == ["client"]' generated.config.json
+# Succeeds if this host's data shows that it has yet to rejoin: it has no etcd WAL, or is still configured as a client.
+# Earlier releases did not record that a host had rejoined, so only the data can tell.
+has_data_of_unfinished_rejoin() {
+  if [[ ! -d etcd/member/wal ]]; then return 0; fi
+  [[ -s generated.config.json ]] && is_true -Rs '[fromjson? | .etcd_mode?] == ["client"]' generated.config.json
 }
 
 # == phases.sh
@@ -4347,7 +4347,7 @@ is_unfinished_recovery_dir() {
   if [[ ! -e "${directory}/before/etcd" ]]; then return 1; fi
   state=$(get_recovery_state "${directory}") || abort
   if [[ "${state}" == 'cleared' ]]; then
-    ! has_rejoined_without_record
+    has_data_of_unfinished_rejoin
   else
     is_one_of "${state}" restored rolling-back
   fi

@@ -25,6 +25,8 @@ other='before-the-incident'
 @test "a new machine that could join through several servers does not guess the recovery host" {
   WORLD_INTACT=yes build_world "${other}"
   replace_machine host-3
+  recover host-3 --yes
+  assert_refuses 64 'could not tell which host leads the recovery'
   rm -- "${WORLD}/state/record/host-3"
   clear_journal
   recover host-3 --yes

@@ -201,7 +201,7 @@ load case
   recovered host-1 'Log in to host-3'
   replace_machine host-3
   recover host-3 --status
-  assert_output --partial 'Assuming that host-1 is the recovery host'
+  assert_output --partial 'could not tell which host leads the recovery'
   recover host-2 --yes --replace host-3
   assert_output --partial 'and run: bash recover.sh --recovery-host host-2'
   recovered host-3 'Log in to host-2' --recovery-host host-2 --swarm-token-file /root/manager-token

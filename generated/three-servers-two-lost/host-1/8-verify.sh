@@ -1260,8 +1260,8 @@ jq_assess_database() {
       (.nodes[] | select(.replayed) | "\(.node) may have applied transactions twice"),
       (select(.notes != "" and .notes != .verdict.notes) | "a saved warning says that rows may be missing"),
       (select(.verdict.is_unfinished) | "the last comparison is unfinished");
-    # Whether an earlier release has approved this difference between the schemas. Those releases stored the lines of the
-    # sentence that is built here, instead of JSON, so its wording is a stored format.
+    # Whether an earlier release has approved this difference between the schemas. Those releases stored the
+    # lines of the sentence that is built here, instead of JSON, so its wording is a stored format.
     def was_approved_in_words($approved):
       (if .part == "" then .object else "the \(.part) of \(.object)" end) + " is "
         + (.variants | map("\(.value // "missing") on \(.nodes | join(" and "))") | join(", but "))

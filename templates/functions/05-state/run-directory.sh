@@ -202,7 +202,7 @@ is_unfinished_recovery_dir() {
   if [[ ! -e "${directory}/before/etcd" ]]; then return 1; fi
   state=$(get_recovery_state "${directory}") || abort
   if [[ "${state}" == 'cleared' ]]; then
-    ! has_rejoined_without_record
+    has_data_of_unfinished_rejoin
   else
     is_one_of "${state}" restored rolling-back
   fi

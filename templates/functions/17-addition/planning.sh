@@ -60,7 +60,8 @@ plan_host_additions() {
   local observation database actions
   observation=$(gather_host_facts "${candidates}")
   for database in "${DATABASES[@]}"; do
-    if is_one_of "${database}" "${DATABASES_TO_RESTORE[@]}" "${DELETIONS[@]}" || has_job_failed "${database}"; then continue; fi
+    if is_one_of "${database}" "${DATABASES_TO_RESTORE[@]}" "${DELETIONS[@]}"; then continue; fi
+    if has_job_failed "${database}"; then continue; fi
     run_isolated plan_adding_hosts_back "${database}" "${observation}"
     if has_job_failed "${database}"; then continue; fi
     actions=$(read_addition_plan "${database}" '.actions[].action')

@@ -58,6 +58,7 @@ replaced() {
   switched_off "${host}"
   data_of "${host}"
   rm -rf -- "${DATA:?}"/* "${WORLD}/disk/${host}"/{etc/systemd/system,usr/local/lib}/*
+  rm -f -- "${STATE_DIR}/host/${host}/joined"
   printf '%032d\n' 7 >"${WORLD}/disk/${host}/etc/machine-id"
   if is orchestrator swarm; then leave_swarm "${host}"; fi
 }

@@ -37,9 +37,9 @@ remove_outdated_seal() {
   if [[ -e plan-recovery/seal ]]; then run rm -- plan-recovery/seal; fi
 }
 
-# Earlier releases did not record that a host had rejoined. It has, once it has an etcd WAL and is not configured as a
-# client.
-has_rejoined_without_record() {
-  [[ -d etcd/member/wal ]] || return
-  [[ ! -s generated.config.json ]] || ! is_true -Rs '[fromjson? | .etcd_mode?] == ["client"]' generated.config.json
+# Succeeds if this host's data shows that it has yet to rejoin: it has no etcd WAL, or is still configured as a client.
+# Earlier releases did not record that a host had rejoined, so only the data can tell.
+has_data_of_unfinished_rejoin() {
+  if [[ ! -d etcd/member/wal ]]; then return 0; fi
+  [[ -s generated.config.json ]] && is_true -Rs '[fromjson? | .etcd_mode?] == ["client"]' generated.config.json
 }
