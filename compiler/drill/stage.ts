@@ -138,6 +138,7 @@ export function setUpDrill({ files, plan }: DrillBundle, incident: Incident): vo
   changeWorld(`source "$WORLD_HOME/drill.bash"; build_drill /drill/plan.json ${directory}`);
   if (incident.orchestrator === 'systemd') installStartGuards();
   prepareCluster(incident);
+  changeWorld('write_patroni_configs'); // without quorum, the table of nodes begins with these files
   readAndClearLines('dropped-hosts'); // adding the replica has renumbered the nodes
   if (incident.condition === 'damaged') {
     const earlier = findOldReleaseBackupScript(

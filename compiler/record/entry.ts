@@ -45,7 +45,11 @@ export const entrySchema = z.discriminatedUnion('event', [startEntry, endEntry])
 /** Something that happened during a script run. A `target` is a node (DATABASE:NODE) or a whole database. */
 export type Finding =
   | { readonly kind: 'api' | 'verified' }
-  | { readonly kind: 'decisions'; readonly decisionByHost: Readonly<Record<string, string>> }
+  | {
+      readonly kind: 'decisions';
+      readonly decisionByHost: Readonly<Record<string, string>>;
+      readonly user?: string | undefined;
+    }
   /**
    * An instance was chosen for promotion. If `node` is set, the promotion has also begun. Older logs never set `node`.
    */

@@ -65,6 +65,7 @@ export function extractFactsFromEvent(event: LogEvent): readonly Finding[] {
         {
           kind: 'decisions',
           decisionByHost: Object.fromEntries(event.hosts.map((each) => each.split('='))),
+          user: event.user,
         },
       ];
     case 'loss':

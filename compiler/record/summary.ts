@@ -103,6 +103,8 @@ function findQuorumReturn(
 /** The options that express a decision of the operator, each with the words that describe it in the summary. */
 const decidingOptions: Readonly<Record<string, string>> = {
   '--from': 'restore the backup',
+  '--no-partition': 'rule out a network partition',
+  '--hold-promotions': 'hold every node with replicas',
   '--promote': 'promote',
   '--reattach': 'reattach',
   '--rebuild': 'rebuild',
@@ -117,6 +119,14 @@ const decidingOptions: Readonly<Record<string, string>> = {
   '--cancel-task': 'cancel the task of',
 };
 
+function createDecision(
+  at: Pick<Milestone, 'time' | 'host'>,
+  text: string,
+  user: string | null | undefined,
+): Milestone {
+  return { ...createMilestone('decision', at, text), ...(user && { user }) };
+}
+
 function listOperatorDecisions(
   runs: readonly Run[],
   facts: readonly PlacedFact[],
@@ -129,21 +139,17 @@ function listOperatorDecisions(
     const words = run.arguments.flatMap((word) => word.split(/(?<=^--[a-z-]+)=/u));
     return words.flatMap((word, index) => {
       if (!Object.hasOwn(options, word)) return [];
-      const value = (words[index + 1] ?? '').split(',').filter(Boolean).join(', ');
-      const at = { host: run.host, time: run.began };
-      const text = `The operator decided to ${options[word]} ${value}`;
-      return { ...createMilestone('decision', at, text), ...(run.user && { user: run.user }) };
+      const next = words[index + 1] ?? '';
+      const values = next.startsWith('--') ? [] : next.split(',').filter(Boolean);
+      const text = `The operator decided to ${options[word]} ${values.join(', ')}`.trimEnd();
+      return createDecision({ host: run.host, time: run.began }, text, run.user);
     });
   });
-  const fenced = facts.flatMap((fact) =>
-    fact.kind === 'fenced'
-      ? createMilestone(
-          'decision',
-          fact,
-          `The operator confirmed as fenced: ${fact.text.replaceAll(' ', ', ')}`,
-        )
-      : [],
-  );
+  const fenced = facts.flatMap((fact) => {
+    if (fact.kind !== 'fenced') return [];
+    const text = `The operator confirmed as fenced: ${fact.text.replaceAll(' ', ', ')}`;
+    return createDecision(fact, text, fact.origin?.user);
+  });
   const isFirst = ({ text }: Milestone, index: number, all: readonly Milestone[]) =>
     all.findIndex((each) => each.text === text) === index;
   return [...[...fenced, ...chosen].filter(isFirst), ...hostDecisions];
@@ -175,7 +181,7 @@ function listHostDecisions(
     ];
     if (changes.length === 0 && earlier !== undefined) return [];
     const text = changes.join(', ') || 'wait for the lost hosts to return';
-    return createMilestone('decision', line, `The operator decided to ${text}`);
+    return createDecision(line, `The operator decided to ${text}`, line.user ?? line.origin?.user);
   });
 }
 

@@ -219,7 +219,8 @@ function formatRecoverySummary(
     `**Verdict:** ${escapeTableCell(verdict.text)}`,
     '',
     ...verdict.databases.map(({ database, time, status, work }) => {
-      const left = work.length === 0 ? '' : `. Left to do: ${work.join('; ')}`;
+      const { open, accepted } = splitFindings(work);
+      const left = (open && `. Left to do: ${open}`) + (accepted && `. Accepted: ${accepted}`);
       return escapeTableCell(`- Database ${database} at ${time}: ${status}${left}`);
     }),
     ...(verdict.databases.length === 0 ? [] : ['']),
@@ -234,11 +235,21 @@ function formatRecoverySummary(
   ];
 }
 
+/** Separates the findings that the operator has accepted, which the event marks with a prefix, from the others. */
+function splitFindings(work: readonly string[]) {
+  const prefix = 'accepted: ';
+  const accepted = work.filter((text) => text.startsWith(prefix));
+  return {
+    open: work.filter((text) => !accepted.includes(text)).join('; '),
+    accepted: accepted.map((text) => text.slice(prefix.length)).join('; '),
+  };
+}
+
 /** Lists what has happened to a node, and which findings of its database nobody has accepted. */
 function formatNodeHistory(history: NodeHistory, { databases }: Summary['verdict']) {
   const [id] = history.node.split(':');
   const verdict = databases.find(({ database }) => database === id);
-  const open = verdict?.work.filter((text) => !text.startsWith('accepted: ')).join('; ');
+  const open = verdict && splitFindings(verdict.work).open;
   const sentences = [
     ...describeNodeHistory(history),
     open === undefined

@@ -9,14 +9,16 @@ get_client_urls() {
   done | paste -sd ,
 }
 
-# Prints "DATABASE:NODE held" for each database node whose promotion is on hold. etcd has the complete list, but answers
-# only while it has a leader. So this also reads the files in plan-recovery/holds.
+# Prints "DATABASE:NODE held" for each hold in etcd, and "DATABASE:NODE held-here" for each file in plan-recovery/holds.
+# etcd answers only while it has a leader, but the files are outdated once another host has ended a hold. So the last
+# line is `complete` if the files can be ignored. They cannot after a rollback, whose holds are not in etcd yet.
 collect_blocked_promotions() {
   local endpoints
-  list_blocked_promotions | sed 's/$/ held/'
+  list_blocked_promotions | sed 's/$/ held-here/'
   endpoints=$(get_client_urls)
   ETCDCTL_ENDPOINTS="${endpoints}" etcdctl_within "${LIMIT}" get --prefix --keys-only plan-recovery/holds/ \
-    | sed -n 's,^plan-recovery/holds/\(.*\),\1 held,p'
+    | sed -n 's,^plan-recovery/holds/\(.*\),\1 held,p' || return
+  if ! has_any_file plan-recovery/stopped/*; then echo complete; fi
 }
 
 # Prints etcd's active alarm, if any, and the commands that clear a NOSPACE alarm. The quorum check does not notice an

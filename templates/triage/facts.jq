@@ -141,7 +141,8 @@ def read_facts:
       port_conflicts: read_port_conflicts($hosts), hanging_paths: (.hanging // []),
       orchestrator_state: fields(orchestrator_probe),
       closed_nodes: [.closed[]? | select(contains(":"))],
-      holds: ([.holds[]? | select(endswith(" held")) | rtrimstr(" held")] | unique),
+      holds: (IN(.holds[]?; "complete") as $is_complete
+        | [.holds[]? / " " | select(.[1] == "held" or (.[1] == "held-here" and ($is_complete | not)))[0]] | unique),
       alarm: {name: fields("alarm").alarm, commands: [.alarm[]? | select(startswith("command ")) | ltrimstr("command ")]},
       recoveries: [pairs("recoveries") | {folder: .key, state: .value}],
       # The orchestrator's probes print lines of the form "evidence JSON". Merge those objects into the report.

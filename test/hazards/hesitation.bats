@@ -111,7 +111,7 @@ world_with_replica() {
   assert_equal "$(changes)" ''
   replace_machine host-3
   applied "${script}" --quorum-intact
-  assert_output --partial 'WARNING: host-3 is NOT OFF: a machine answers at 192.168.104.3'
+  assert_output --partial 'WARNING: host-3 may be running: a machine answers at 192.168.104.3'
 }
 
 # bats test_tags=exhaustive

@@ -47,3 +47,18 @@ other='before-the-incident'
     done
   done
 }
+
+@test "an empty machine leaves the recovery to a server whose etcd is running" {
+  build_world "${other}"
+  replace_machine host-2
+  recover host-2 --status
+  assert_ended 75
+  assert_output --partial 'Next: on host-1, run bash recover.sh'
+  refute_output --partial 'The recovery host is'
+}
+
+@test "a decision about a database is refused on another host than the recovery host" {
+  WORLD_INTACT=yes build_world "${other}"
+  recover host-2 --yes --recovery-host host-1 --accept 1180237e
+  assert_refuses 64 '--accept works only on the recovery host'
+}

@@ -122,6 +122,9 @@ echo '# Trouble that is no loss of quorum'
 ctl put plan-recovery/holds/db1:n1 held >/dev/null
 install -D /dev/null "${DATA}/plan-recovery/holds/db2:n2"
 install -D /dev/stdin "${DATA}/plan-recovery/closed/db3" <<<n3
+expect_status 0 'the file of a hold that another host has ended' --json
+expect_json .holds '["db1:n1"]'
+install -D /dev/null "${DATA}/plan-recovery/stopped/db2-n2-a"
 touch "${WORK}/swarm/leaderless"
 variant=wrong-ports expect_status 0 'holds, wrong ports and a Swarm without a leader' --json
 expect_json .holds '["db1:n1","db2:n2"]'
@@ -132,7 +135,7 @@ expect_text 'the etcd client port of host-3 is 2379, but 2378 in the inventory'
 expect_text 'docker swarm init --force-new-cluster --advertise-addr 192.168.104.1'
 expect_no_text 'phase 1 forces'
 expect_valid_evidence
-rm -r -- "${DATA}"/plan-recovery/{holds,closed}
+rm -r -- "${DATA}"/plan-recovery/{holds,closed,stopped}
 rm -- "${WORK}/swarm/leaderless"
 set_swarm active false 192.168.104.2:2377
 expect_status 0 'a worker whose managers are gone'

@@ -72,3 +72,23 @@ load ../hazards/replicas
   applied "${three}/databases/promote.sh@host-1"
   assert_primary host-1 '0 1'
 }
+
+@test "the post-mortem learns of an outage that began before phase 1" {
+  with_replica "${three}" host-1 host-2
+  in_world write_patroni_configs
+  lose_quorum
+  pass_time 60
+  recovered host-1 'Log in to host-2' "${fenced[@]}" --no-partition
+  run grep -ho '"node":"app:n1","state":"[a-z-]*"' "$(data_path host-1 plan-recovery/log)"
+  assert_output --regexp 'read-only.*writable'
+}
+
+@test "a key that has outlived a host that was given up does not make its node writable" {
+  local instance='{"id": "i", "host": "b", "scope": "app:n1", "database": "app"}'
+  local library="${TEST_HOME}/../templates/functions"
+  run jq -r -L "${library}/01-base" --arg silent '' --arg planned_retirements '' -f "${library}/22-nodes/list-nodes.jq" <<END
+{"incident": "open b=replace", "instances": [${instance}], "restore": {}, "retired": {},
+ "patroni": {"app:n1/members/i": {"state": "running", "role": "primary"}}}
+END
+  assert_output --partial '"state": "down"'
+}

@@ -48,12 +48,13 @@ list_instances_on_host() {
 # Warns about each host that is to be removed although a machine answers at its address.
 report_lost_hosts_still_up() {
   local hosts="$1"
-  local signs host kind sign
+  local signs host kind sign state
   signs=$(query_each_in_parallel "${hosts//,/ }" describe_lost_host_if_up) || return
   while read -r host kind sign; do
     if [[ -z "${sign}" ]]; then continue; fi
-    warn "${host} is NOT OFF: ${sign}. If it has its disk, run bash recover.sh there instead of removing it"
-    announce_planned_effect "${host}" "not-off:${kind}" "is NOT OFF: ${sign}"
+    if [[ "${kind}" == 'old-machine' ]]; then state='is NOT OFF'; else state='may be running'; fi
+    warn "${host} ${state}: ${sign}. If it has its disk, run bash recover.sh there instead of removing it"
+    announce_planned_effect "${host}" "not-off:${kind}" "${state}: ${sign}"
   done <<<"${signs}"
 }
 

@@ -42,7 +42,7 @@ get_node_rebuild_blockers() {
   get_database "${database}" >"${database_file}" || return
   survivors=$(jq '.spec.nodes | length - 1' "${database_file}") || return
   if is_true '.spec | .locale and any(., .nodes[]; .backup_config)' "${database_file}"; then
-    warn "database ${database} has a locale, so --restore-database could not restore it: see errors.md"
+    warn "database ${database} has a locale, so --restore-database could not restore it. You would have to restore every node through the API"
   fi
   get_node_copy_blockers "${database_file}" "${database_file}" "${survivors}"
 }

@@ -25,7 +25,8 @@ def shorten: (.[:8] | join(", ")) + if length > 8 then " and \(length - 8) more"
     next: ($ending | if .script == "" then null else {script, host, address} end),
     databases: reported("databases")[-1].statuses,
     repairs: (if .cluster.api == "up" then .repairs else {} end),
-    incident: (.incident | {id, stage}), hosts: (.hosts | map({id, membership, decision})), nodes, findings} | tojson),
+    incident: {id: .incident.id, stage: (if .cluster.etcd == "read" then .incident.stage else null end)},
+    hosts: (.hosts | map({id, membership, decision})), nodes, findings} | tojson),
   ($completed | lines | select(. != []) | "Done: \(join(", "))"),
   # remote.sh goes on to the next host by itself, and prints the table of nodes whenever that has changed.
   if $ending.is_brief == "yes" then reminders else

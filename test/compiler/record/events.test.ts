@@ -42,6 +42,17 @@ const promoting = ['promoting', { ...node, host: 'a', without: 'i2' }] as const;
 const dropping = ['dropping', { database: 'app', nodes: 'n2' }] as const;
 const repairing = ['repairing', { database: 'app' }] as const;
 
+test('each decision names its user, including the one to rule out a partition', () => {
+  const [start = '', ...rest] = run('prepare', 0, ['fenced', { hosts: 'b' }]);
+  const decision = line('recover@a', 'decisions', { hosts: 'b=replace', user: 'lee' });
+  const log = stamp([start.replace('--apply', '--no-partition --apply'), ...rest], [decision]);
+  expect(read(log).summaries[0]?.events.map(({ user, text }) => `${user}: ${text}`)).toEqual([
+    'kim: The operator confirmed as fenced: b',
+    'kim: The operator decided to rule out a network partition',
+    'lee: The operator decided to replace b',
+  ]);
+});
+
 test('events say who ran a script, what was confirmed, and what was done', () => {
   const timeline = read(
     stamp(

@@ -27,12 +27,15 @@ list_keys() {
 }
 
 # Adds Patroni's member keys of the database nodes without a replica to KEYS. Patroni is simulated only for the node
-# that has a replica, so these instances always count as connected to etcd.
+# that has a replica, so these instances count as connected to etcd for as long as their data exists.
 list_single_members() {
-  local file scope
+  local file host scope DATA
   for file in "${STATE_DIR}"/instance/*; do
-    read -r _ scope <"${file}"
-    if ! is replicated "${scope}"; then KEYS+=("/patroni/${scope}/members/${file##*/}"); fi
+    read -r host scope <"${file}"
+    data_of "${host}"
+    if [[ -d "${DATA}/instances/db-1" ]] && ! is replicated "${scope}"; then
+      KEYS+=("/patroni/${scope}/members/${file##*/}")
+    fi
   done
 }
 
