@@ -2424,6 +2424,12 @@ debug() {
   log "${text}"
 }
 
+# Reports a routine step. An operator at a terminal sees it only with --verbose, so that warnings stand out.
+narrate() {
+  local text="$1"
+  if can_prompt_operator; then debug "${text}"; else info "${text}"; fi
+}
+
 # Prints a message only once per run of recover.sh, even if several of its scripts and dry runs report the same text.
 inform_once() {
   local text="$1"
@@ -4238,7 +4244,7 @@ has_recovery_file() {
 # Tells the operator that this script has nothing left to do, and exits with status 0.
 exit_already_done() {
   if [[ -n "${PLAN_SCRATCH:-}" ]] || is_run_for_status; then exit 0; fi # the calling script says so itself
-  if is_run_by_recover_sh; then info 'Already done'; else info "Already done. Next: ${NEXT}"; fi
+  if is_run_by_recover_sh; then narrate 'Already done'; else info "Already done. Next: ${NEXT}"; fi
   exit 0
 }
 

@@ -303,7 +303,11 @@ choose_recovery_host_and_scripts() {
 }
 
 require_valid_host_options() {
-  local named host
+  local named host requests
+  requests=$(list_given_options --accept --approve --compare --rebuild)
+  if [[ "${HOST}" != "${RECOVERY_HOST}" && -n "${requests}" ]]; then
+    die 64 "${requests%%$'\n'*} works only on the recovery host" "run this command on ${RECOVERY_HOST}"
+  fi
   named="${OPTIONS[--replace]:-},${OPTIONS[--retire]:-},${OPTIONS[--return]:-},${OPTIONS[--join]:-},${OPTIONS[--reattach]:-}"
   if [[ "${HOST}" != "${RECOVERY_HOST}" && -n "${named//,/}${OPTIONS[--from]:-}" ]]; then
     die 64 '--from, --replace, --retire, --return, --reattach and --join work only on the recovery host' \
@@ -626,6 +630,11 @@ run_script() {
   fi
 
   if is_restore_phase "${role}" || [[ "${role}" == 'remove' ]]; then save_changed_decisions; fi
+  # Without quorum, only the Patronis on this host can tell the post-mortem which nodes had stopped accepting writes.
+  if [[ "${role}" == 'prepare' ]]; then
+    observed_before=$(get_uptime)
+    nodes_before=$(list_local_nodes "${DATA_DIR_OF["${HOST}"]}")
+  fi
   remember_summary_position
   # Change: bash <script> --apply (see the header of that script)
   start_script "${script}" "${flags}" --apply || status=$?
@@ -745,8 +754,9 @@ record_node_states() {
   if [[ "${nodes}" == '[]' ]]; then return 0; fi
   now=$(get_uptime)
   events=$(jq -c --arg age "$((now - observed_at))" \
-    '.[] | {event: "node", node, state: (if .is_dropped then "dropped" else .state end), $age}' <<<"${nodes}")
-  record_events "${events}"
+    '.[] | select(.state != "unknown")
+      | {event: "node", node, state: (if .is_dropped then "dropped" else .state end), $age}' <<<"${nodes}")
+  if [[ -n "${events}" ]]; then record_events "${events}"; fi
 }
 
 # Succeeds if the recovery should continue although a script has failed. There are two such cases:
@@ -5678,8 +5688,11 @@ jq_list_nodes() {
 
     . as $records | .patroni as $keys
     | [.incident / " " | .[] | (. / "=") | select(length == 2)[0]] as $given_up
-    | def add_member: $keys["\(.scope)/members/\(.id)"] as $member
-        | . + {is_running: ($member.state == "running" and (IN(.host; $silent | scan("[^, \n]+")) | not)),
+      # The machine that answers for a host that was given up is its replacement, and the key is that of the old one.
+    | def is_on_lost_host:
+        IN(.host; ($silent | scan("[^, \n]+")), $given_up[], $records.removed[.database].lost_hosts[]?);
+      def add_member: $keys["\(.scope)/members/\(.id)"] as $member
+        | . + {is_running: ($member.state == "running" and (is_on_lost_host | not)),
           is_primary: ($member.role | IN("primary", "master"))};
 
       # Describes a node from its instances. The first outage that applies is reported.
@@ -5828,7 +5841,8 @@ jq_conclude() {
         next: ($ending | if .script == "" then null else {script, host, address} end),
         databases: reported("databases")[-1].statuses,
         repairs: (if .cluster.api == "up" then .repairs else {} end),
-        incident: (.incident | {id, stage}), hosts: (.hosts | map({id, membership, decision})), nodes, findings} | tojson),
+        incident: {id: .incident.id, stage: (if .cluster.etcd == "read" then .incident.stage else null end)},
+        hosts: (.hosts | map({id, membership, decision})), nodes, findings} | tojson),
       ($completed | lines | select(. != []) | "Done: \(join(", "))"),
       # remote.sh goes on to the next host by itself, and prints the table of nodes whenever that has changed.
       if $ending.is_brief == "yes" then reminders else

@@ -78,7 +78,7 @@ load ../hazards/replicas
   in_world write_patroni_configs
   lose_quorum
   pass_time 60
-  recovered host-1 'Log in to host-2' "${fenced[@]}" --no-partition
+  recovered host-1 'Log in to host-3' "${fenced[@]}" --no-partition
   run grep -ho '"node":"app:n1","state":"[a-z-]*"' "$(data_path host-1 plan-recovery/log)"
   assert_output --regexp 'read-only.*writable'
 }

@@ -1431,7 +1431,7 @@ has_recovery_file() {
 # Tells the operator that this script has nothing left to do, and exits with status 0.
 exit_already_done() {
   if [[ -n "${PLAN_SCRATCH:-}" ]] || is_run_for_status; then exit 0; fi # the calling script says so itself
-  if is_run_by_recover_sh; then info 'Already done'; else info "Already done. Next: ${NEXT}"; fi
+  if is_run_by_recover_sh; then narrate 'Already done'; else info "Already done. Next: ${NEXT}"; fi
   exit 0
 }
 
