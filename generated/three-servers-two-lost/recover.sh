@@ -5689,8 +5689,8 @@ jq_list_nodes() {
     . as $records | .patroni as $keys
     | [.incident / " " | .[] | (. / "=") | select(length == 2)[0]] as $given_up
       # The machine that answers for a host that was given up is its replacement, and the key is that of the old one.
-    | def is_on_lost_host:
-        IN(.host; ($silent | scan("[^, \n]+")), $given_up[], $records.removed[.database].lost_hosts[]?);
+    | def is_on_lost_host: . as {$host, $database}
+        | IN($host; ($silent | scan("[^, \n]+")), $given_up[], $records.removed[$database].lost_hosts[]?);
       def add_member: $keys["\(.scope)/members/\(.id)"] as $member
         | . + {is_running: ($member.state == "running" and (is_on_lost_host | not)),
           is_primary: ($member.role | IN("primary", "master"))};

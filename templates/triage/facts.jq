@@ -141,7 +141,7 @@ def read_facts:
       port_conflicts: read_port_conflicts($hosts), hanging_paths: (.hanging // []),
       orchestrator_state: fields(orchestrator_probe),
       closed_nodes: [.closed[]? | select(contains(":"))],
-      holds: (IN(.holds[]?; "complete") as $is_complete
+      holds: (any(.holds[]?; . == "complete") as $is_complete
         | [.holds[]? / " " | select(.[1] == "held" or (.[1] == "held-here" and ($is_complete | not)))[0]] | unique),
       alarm: {name: fields("alarm").alarm, commands: [.alarm[]? | select(startswith("command ")) | ltrimstr("command ")]},
       recoveries: [pairs("recoveries") | {folder: .key, state: .value}],
