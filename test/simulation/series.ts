@@ -63,7 +63,7 @@ export async function simulateSeries(seed: number, print: (text: string) => void
     if (number === 0) stageIncident(incident);
     else stageNextIncident(incident);
 
-    const { results, run } = await recover(incident, print);
+    const { results, run, recoveryHost } = await recover(incident, print);
     checkDecisions(incident, results);
     for (const warning of results.flatMap(listWarnings)) open.add(warning);
     const last = results.at(-1) as Result;
@@ -73,7 +73,7 @@ export async function simulateSeries(seed: number, print: (text: string) => void
     const accepts = id !== undefined && chance(`accept ${number}`, 50);
     story.push(`${incident.condition}, ${open.size} open${accepts ? ', accepted' : ''}`);
     if (!accepts) continue;
-    const { status } = run(createRecoverStep(incident.firstHost, `--accept ${id}`));
+    const { status } = run(createRecoverStep(recoveryHost, `--accept ${id}`));
     if (status !== 0) throw new Finding(`--accept has ended with status ${status}`);
     for (const warning of open) closed.add(warning);
     open.clear();
@@ -110,9 +110,12 @@ async function recover(incident: Scenario, print: (text: string) => void) {
   };
   const first = createRecoverStep(incident.firstHost, getFirstOptions(incident));
   await operate({ run, rules: [takeDetour, ...listRules(notes)], maxCommands: 30 }, first);
-  run(createRecoverStep(incident.firstHost));
-  checkNoWorkRemains(incident, incident.firstHost);
-  return { results, run };
+  // While quorum holds, the previous recovery host leads again if it is up.
+  const [, recoveryHost = incident.firstHost] =
+    /^The recovery host is (\S+)/mu.exec(results.at(-1)?.output ?? '') ?? [];
+  run(createRecoverStep(recoveryHost));
+  checkNoWorkRemains(incident, recoveryHost);
+  return { results, run, recoveryHost };
 }
 
 /** The data directories that a script has set aside, because they have commits that no other instance has. */
