@@ -52,6 +52,7 @@ respond() {
     'user delete') delete_user "${WORDS[2]}" ;;
     'user list') list_users ;;
     'user get')
+      is "keys/${CLUSTER}/.deleted-${WORDS[2]}" '' || fail_with 'etcdserver: user name not found'
       if is "keys/${CLUSTER}/.revoked-${WORDS[2]}" ''; then printf '{"roles":["%s"]}\n' "${WORDS[2]}"; else echo '{}'; fi
       ;;
     'user revoke-role') put "keys/${CLUSTER}/.revoked-${WORDS[2]}" yes ;;
