@@ -268,7 +268,11 @@ apply() {
 
 describe_effects() {
   local voters
-  announce_planned_effect "${HOST}" rejoins 'rejoins as a voting member. Its Control Plane restarts, and its old etcd data is set aside'
+  if [[ "${MEMBERSHIP}" == 'voter' ]]; then
+    announce_planned_effect "${HOST}" rejoins 'is a voting member already, and keeps its etcd data. Only the remaining steps run'
+  else
+    announce_planned_effect "${HOST}" rejoins 'rejoins as a voting member. Its Control Plane restarts, and its old etcd data is set aside'
+  fi
   # Only the first server that rejoins makes a rollback impossible. If in doubt, this is the first.
   voters=$(get_known_voters "${PEER_URL_OF["${RECOVERY_HOST}"]}" 2>/dev/null) || voters="${RECOVERY_HOST}"
   if [[ "${voters}" == "${RECOVERY_HOST}" ]]; then add_irreversible_effect 'rejoining, after which there is no rollback'; fi
