@@ -127,11 +127,8 @@ describe('the judge', () => {
     expect(isConfirmed(status, findings, isImpaired)).toBe(expected);
   });
 
-  test('takes the status from the host that could verify the database', () => {
-    const outputs = [
-      'DATABASE  STATUS\ndb1  ok\n',
-      'DATABASE  STATUS\ndb1  NOT VERIFIED  skipped with --skip-verification\n',
-    ];
+  test('takes the status from the last table', () => {
+    const outputs = ['DATABASE  STATUS\ndb1  NOT VERIFIED\n', 'DATABASE  STATUS\ndb1  ok\n'];
     expect(findStatus(outputs, 'db1')).toBe('ok');
     expect(findStatus(outputs, 'db2')).toBeUndefined();
   });

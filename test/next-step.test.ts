@@ -125,6 +125,7 @@ function observe({ world: { fates, situation, isUnattended }, host, options }: V
     },
     databases: {
       held: need === 'a primary' ? ['app:n1'] : [],
+      beyond_recovery_host: [],
       unrestored: hasLogin ? [] : null,
       lack_instances: need === 'instances' ? 'yes' : 'no',
     },
@@ -133,7 +134,7 @@ function observe({ world: { fates, situation, isUnattended }, host, options }: V
       options: { ...options, ...(isUnattended && { '--yes': 'yes' }) },
       has_requests: Object.keys(options).length > 0,
       ...{ position: 0, has_applied: false, has_tried_set_up: false, has_left_databases: false },
-      ...{ postponed: null, failure: null },
+      ...{ has_verified_here: false, postponed: null, failure: null },
     },
   };
 }

@@ -60,6 +60,9 @@ export const recoveryStateSchema = z.strictObject({
   nodes: z.array(databaseNodeSchema),
   databases: z.strictObject({
     held: names.describe('The nodes whose promotion is blocked.'),
+    beyond_recovery_host: z
+      .array(z.strictObject({ id: text, hosts: names, is_reported: flag }))
+      .describe('Those without an instance there, and whether another host has verified each.'),
     unrestored: names.nullable().describe('The databases that await a restore. null without etcd.'),
     lack_instances: z.enum(['yes', 'maybe', 'no']).describe('Whether the re-add script has work.'),
   }),
@@ -76,6 +79,7 @@ export const recoveryStateSchema = z.strictObject({
     position: z.int().nonnegative().describe('How many of the scripts this run has dealt with.'),
     has_applied: flag.describe('This run has changed something.'),
     has_tried_set_up: flag,
+    has_verified_here: flag.describe('It has verified the databases beyond the recovery host.'),
     has_left_databases: flag.describe('A removal in this run has left a database for later.'),
     postponed: text.nullable().describe('The re-add script, if this run has gone on without it.'),
     failure: z.enum(['databases', 'promotion']).nullable().describe('What has just failed.'),

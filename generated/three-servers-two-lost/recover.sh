@@ -415,7 +415,8 @@ get_state() {
     --arg needs_new_cluster "${NEEDS_FORCE_NEW_CLUSTER}" --argjson options "${options}" --arg requests "${REQUESTS}" \
     --argjson position "${POSITION}" --arg last_applied "${LAST_APPLIED}" --arg is_set_up_tried "${IS_SET_UP_TRIED}" \
     --arg unfinished_databases "${UNFINISHED_DATABASES}" --arg postponed "${POSTPONED}" --arg failure "${failure}" \
-    --rawfile hosts /dev/fd/4 --rawfile scripts /dev/fd/5 4<<<"${hosts}" 5<<<"${scripts}" <<<"${RECORDS:-null} ${NODES}"
+    --arg is_verified_here "${IS_VERIFIED_HERE}" --rawfile hosts /dev/fd/4 --rawfile scripts /dev/fd/5 \
+    4<<<"${hosts}" 5<<<"${scripts}" <<<"${RECORDS:-null} ${NODES}"
 }
 
 # Prints a line ID MEMBERSHIP DECISION CONFIRMATION for each host of the inventory, and for any other that the API lists.
@@ -2112,7 +2113,7 @@ read_etcd_state_under_key_root() {
   local requests response values value
   printf -v requests 'get --prefix %s\n' "${prefixes[@]/#\//${root}/}" /patroni/ \
     plan-recovery/{accepted,cleared,holds,losses,promotions,quarantine,removed}/ \
-    plan-recovery/{repairs,restore,retired,schemas,set-up,timelines,verdicts,warnings}/
+    plan-recovery/{repairs,reports,restore,retired,schemas,set-up,timelines,verdicts,warnings}/
   response=$(printf '\n%s\n\n' "${requests}"$'get plan-recovery\nget plan-recovery/incident\n' | etcdctl_timed txn -w json) || return
   values=$(grep -o '"H4sI[^"]*' <<<"${response}") || has_exit_status 1 || return # gzip's signature in base64
   for value in ${values//\"/}; do
@@ -2286,6 +2287,8 @@ jq_print_next_step() {
     def join_effects($recovery_host): "joins-swarm:\($recovery_host)";
     # The subject of the effects on the orchestrator itself.
     def orchestrator_subject: "Swarm";
+    # The recovery host can query every database, from a container on the database'\''s own network.
+    def list_remote_databases: empty;
     # Says which of the recovery'\''s scripts have work to do, according to the state document.
 
     # These are about a script.
@@ -2423,6 +2426,10 @@ jq_print_next_step() {
           | select(if $this_host.is_server then $run.has_applied else $this_host.has_quarantine | not end)
           | $state.hosts[] | select(.has_quarantine and is_member and (.is_server | not))
           | extra_script("databases/promote.sh"; "promote");
+        # A real run learns from the verify script which host has to verify a database. --status does not run that far.
+        def unreported_databases: $state | select($is_status and .incident.stage == "checked")
+          | list_remote_databases | select(.is_reported or is_named_by($options["--skip-verification"]) | not);
+        def remote_verification: {id: .} | extra_script("databases/verify-databases.sh"; "verify-databases");
         def server_without_timers: $state.hosts[] | select(.lacks_timers) | extra_script("before/install-timer.sh"; "install-timer");
 
       # ---- The conditions of the other actions.
@@ -2430,6 +2437,10 @@ jq_print_next_step() {
           and (.machine.needs_new_cluster or $run.has_requests or $options["--reattach"] or any(.hosts[]; .decision) | not);
         def has_nothing_to_show: $is_status and ($state | is_healthy_without_recovery)
           and ($run.has_requests or $options["--from"] | not);
+        # Like the recovery host, this host verifies in every run, unless a host has failed since the recovery.
+        def must_verify_here: ($run.has_verified_here | not) and ($state.host | IN(if $is_status then unreported_databases
+          else $state | select(.incident.stage == "checked" or (.incident.is_verified and all(.hosts[]; .is_down | not)))
+            | list_remote_databases end | .hosts[]));
         def can_set_up: $this_host.lacks_timers and ($run.has_tried_set_up | not);
         def is_cluster_unreadable: $state.cluster.api != "up" or $state.databases.unrestored == null;
 
@@ -2472,7 +2483,9 @@ jq_print_next_step() {
           | hand_over(next_client_replacement)
           | hand_over(quarantined_client)
         | stage("databases") # a real run retries the databases first, which --status does not
+          | send("verify-here"; select(must_verify_here) | $state.host | remote_verification)
           | hand_over(select($is_status and $state.incident.stage == "checked") | next_server_replacement)
+          | hand_over(unreported_databases.hosts[0] | remote_verification)
           | send("join-first"; select($run.has_left_databases and .elsewhere == null) | next_server_replacement)
           | run("re-add")
           | run("verify")
@@ -5173,8 +5186,8 @@ jq_decode_records() {
       patroni: below("/patroni/"), resources: below("\($root)/resource_state/"),
       instances: [below("\($root)/instances/")[] | {id: .instance_id, host: .host_id, database: .database_id,
         scope: "\(.database_id):\(.node_name)", created_at}]}
-      + ([("accepted baselines cleared holds losses promotions quarantine removed repairs restore retired schemas",
-          "set-up timelines verdicts warnings" | . / " ")[]
+      + ([("accepted baselines cleared holds losses promotions quarantine removed repairs reports restore retired",
+          "schemas set-up timelines verdicts warnings" | . / " ")[]
         as $folder | {($folder): below("plan-recovery/\($folder)/")}] | add)
     # Keep a quarantine only if the `created_at` saved with it matches the instance'\''s. An instance that was
     # removed and added again has the same id, but must not inherit the old quarantine.
@@ -5776,6 +5789,9 @@ jq_build_state() {
         $nodes,
         databases: {
           held: ($held | words),
+          beyond_recovery_host: [[$records.instances[]?] | group_by(.database)[] | select(all(.host != $recovery_host))
+            | {id: .[0].database, hosts: (map(.host) | unique),
+              is_reported: ($records.reports[.[0].database].recovery == $records.recovery)}],
           unrestored: ($records.restore | if . then keys else null end),
           # A deleted database gives "maybe", because the operator may still want to restore it from its saved spec.
           lack_instances: (if any($records.removed[$databases[]] | values; has_work) or ($records.restore // {}) != {} then "yes"
@@ -5793,6 +5809,7 @@ jq_build_state() {
           $position,
           has_applied: ($last_applied != ""),
           has_tried_set_up: ($is_set_up_tried == "yes"),
+          has_verified_here: ($is_verified_here == "yes"),
           has_left_databases: ($unfinished_databases != ""),
           postponed: (if $postponed == "" then null else $postponed end),
           failure: (if $failure == "" then null else $failure end)}
@@ -5874,6 +5891,8 @@ jq_describe_progress() {
     def join_effects($recovery_host): "joins-swarm:\($recovery_host)";
     # The subject of the effects on the orchestrator itself.
     def orchestrator_subject: "Swarm";
+    # The recovery host can query every database, from a container on the database'\''s own network.
+    def list_remote_databases: empty;
     # Says which of the recovery'\''s scripts have work to do, according to the state document.
 
     # These are about a script.
@@ -5999,6 +6018,8 @@ jq_forecast_recovery() {
     def join_effects($recovery_host): "joins-swarm:\($recovery_host)";
     # The subject of the effects on the orchestrator itself.
     def orchestrator_subject: "Swarm";
+    # The recovery host can query every database, from a container on the database'\''s own network.
+    def list_remote_databases: empty;
     # Says which of the recovery'\''s scripts have work to do, according to the state document.
 
     # These are about a script.
@@ -6174,6 +6195,7 @@ UNFINISHED_DATABASES='' # the databases that could not drop a host that this run
 IS_PLAN_SHOWN='no' # whether the operator has been shown the restore plan in file descriptor 7
 TARGET='' # the host on which the current script acts
 IS_SET_UP_TRIED='no'
+IS_VERIFIED_HERE='no' # whether this run has verified the databases that the recovery host cannot query
 LAST_APPLIED='' # the most recent script that has changed something in this run
 SUMMARY_START=0 # how many lines the summary file had when the latest script started
 ABSENT_VOTERS='' FINISHED_PHASES='' NEEDS_FORCE_NEW_CLUSTER='no' IS_JOIN_UNFINISHED='no' # see the functions that observe

@@ -219,6 +219,14 @@ const comparison = describeObject({
   status: [count, 'Its exit status.'],
 });
 
+const remoteReport = describeObject({
+  host: [text, 'The host that has verified the database.'],
+  age: [count, 'How many seconds ago.'],
+  fingerprint: [text, 'The fingerprint of the database at that time.'],
+  counts: [names, 'Its primaries, replicas and subscriptions.'],
+  findings: [z.array(z.unknown()), 'What the rules have found there.'],
+});
+
 /** The input of assess-database.jq. A report is judged again after a comparison, so it has those fields too. */
 export const databaseFacts = describeObject({
   id: [text, "The database's ID."],
@@ -250,11 +258,17 @@ export const databaseFacts = describeObject({
   earlier_notes: [names, 'The saved warnings that were accepted in an earlier recovery.'],
   remote_notes: [byName(text), 'The repair notes that other hosts have left in etcd.'],
   losses: [z.array(loss), 'The commits that nodes are known to have missed.'],
+  fingerprint: [text, 'It changes with every update, failover, start or stop.'],
+  remote_report: [remoteReport, 'The report that another host has saved in this recovery.'],
   verdict: [verdict, 'The result of the last comparison of its rows.'],
   comparison: [comparison, 'How the repair script has ended, if this run has started it.'],
   earlier_run: [text, 'The run of the verdict from before that.'],
   findings: [z.array(z.unknown()), 'Of a report: what the rules have found.'],
   status: [text, 'Of a report: its status in the table.'],
+  verified_by: [
+    z.unknown(),
+    'Of a report: the host and the age of the remote report that it uses.',
+  ],
   counts: [names, 'Of a report: its primaries, replicas and subscriptions.'],
   actions: [names, 'Of a report: what --apply does about it.'],
   failovers: [names, 'Of a report: the failovers that call for a comparison of all tables.'],

@@ -27,10 +27,13 @@ check_rows() {
   done
 }
 
-# etcd_has retired|quarantine HOST, etcd_has restore DATABASE, or etcd_has instances-to-add.
+# etcd_has retired|quarantine HOST, etcd_has restore DATABASE, etcd_has instances-to-add, etcd_has instance HOST, or
+# etcd_has report.
 etcd_has() {
   case "$1" in
     quarantine) RECORDS="${RECORDS%\}},\"quarantine\":[{\"host\":\"$2\"}]}" ;;
+    instance) RECORDS="${RECORDS/\"database\"/\"host\":\"$2\",\"database\"}" ;;
+    report) RECORDS="${RECORDS%\}},\"reports\":{\"app\":{\"recovery\":\"id\"}}}" ;;
     instances-to-add) RECORDS="${RECORDS%\}},\"removed\":{\"app\":{\"copied\":[\"n1\"]}}}" ;;
     *) RECORDS="${RECORDS%\}},\"$1\":{\"$2\":\"yes\"}}" ;;
   esac
@@ -183,5 +186,23 @@ host-1 | start | JOINED_HOSTS=host-1 NODES=[${one}]           | hand-over host-3
 host-1 | start | JOINED_HOSTS=host-1 NODES=[${both}]          | hand-over host-2/6-reattach
 host-1 | start | JOINED_HOSTS=host-1 NODES=[${both},${one}]   | hand-over host-3/6-reattach
 host-2 |       | JOINED_HOSTS=host-1 NODES=[${one}]           | run host-2/6-reattach
+ROWS
+}
+
+# bats test_tags=quick
+@test "on systemd, a database beyond the recovery host is verified on its own host, once in each run" {
+  local checked='etcd_has instance host-2; INCIDENT=checked' status='OPTIONS[--status]=yes'
+  local verified="etcd_has instance host-2; INCIDENT='verified host-1 host-2 host-3 host-4'"
+  assert_decisions systemd <<ROWS
+host-2 | clients | etcd_has instance host-2                             | hand-over host-1/7-start-clients
+host-2 | clients | ${checked}                                           | verify-here databases/verify-databases
+host-2 | clients | ${checked} IS_VERIFIED_HERE=yes                      | hand-over host-1/7-start-clients
+host-3 | clients | ${checked}                                           | hand-over host-1/7-start-clients
+host-2 | clients | ${verified}                                          | verify-here databases/verify-databases
+host-2 | clients | ${verified} ${status}                                | finished
+host-1 | clients | ${checked} ${status}                                 | hand-over databases/verify-databases
+host-1 | clients | ${checked} ${status} OPTIONS[--skip-verification]=app | run host-1/8-verify
+host-1 | clients | etcd_has report; ${checked} ${status}                | run host-1/8-verify
+host-2 | clients | etcd_has report; ${checked} ${status}                | hand-over host-1/7-start-clients
 ROWS
 }

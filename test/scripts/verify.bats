@@ -191,19 +191,43 @@ load case
   already_done guide-rejoin/host-1/8-verify.sh
 }
 
-# bats test_tags=exhaustive
-@test "on systemd, a database without an instance on the recovery host is verified where the advice says" {
+drop_first_node() {
+  in_world edit_database app '(.spec.nodes, .instances) |= .[1:]'
+  in_world deploy_instances app
+}
+
+@test "on systemd, a database without an instance on the recovery host is verified on a host that has one" {
   local here='systemd/host-1/8-verify.sh' there='systemd/databases/verify-databases.sh@host-2'
   world_before "${here}"
-  in_world edit_database app '(.spec.nodes, .instances) |= .[1:]'
+  drop_first_node
   refused 78 'has not reached its verification' "${there}" --database app
-  fails 75 'these databases could not be verified: app' "${here}"
-  assert_line --regexp "run on host-2: bash .*/verify-databases.sh'? --apply --ask --host host-2 --recovery-host host-1 --database app$"
-  refused 64 'no database was named' "${there}"
-  applied "${there}" --ask --database app --compare app
-  assert_line --partial 'databases/repair.sh'
+  recover host-1 --yes
+  assert_failure 75
+  assert_regex "${lines[-1]}" 'Log in to host-2 .* run: bash recover.sh$'
+  recovered host-2 'Log in to host-1'
   assert_line --regexp 'app +ok '
-  in_world edit_database app '(.spec.nodes, .instances) |= .[1:]'
+  recovered host-1 'The recovery is finished'
+  assert_line --regexp 'app +ok +3/3'
+  assert_line --partial 'Database app was verified on host-2'
+
+  in_world edit_database app '.updated_at = "2031-01-01T00:00:00Z"'
+  recover host-1 --yes
+  assert_failure 75
+  assert_regex "${lines[-1]}" 'Log in to host-2'
+}
+
+# bats test_tags=exhaustive
+@test "on systemd, rows are compared only on a host of the database, and its verification can be skipped" {
+  local here='systemd/host-1/8-verify.sh' there='systemd/databases/verify-databases.sh@host-2'
+  world_before "${here}"
+  drop_first_node
+  fails 75 'on host-2, run bash recover.sh' "${here}"
+  refused 64 'no database was named' "${there}"
+  recovered host-2 'Log in to host-1' --compare app
+  assert_line --partial 'databases/repair.sh'
+  fails 75 'these databases could not be verified: app' "${here}" --compare app
+  assert_line --partial 'run bash recover.sh --compare app on host-2'
+  drop_first_node
   refused 78 'host-2 has no instance of database app' "${there}" --database app
   applied "${here}" --skip-verification app
 }

@@ -26,6 +26,7 @@ const rolesToRun: readonly Role[] = [
   'clients',
   're-add',
   'verify',
+  'verify-databases',
 ];
 
 export function emitRecoverScript(plan: Plan, templates: Templates): EmittedFile {

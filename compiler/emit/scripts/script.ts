@@ -141,7 +141,7 @@ function describeNextStep(role: Role, host: string): string {
     verify:
       'take a backup now (see before/), and keep plan-recovery/ until you no longer need the old data',
     're-add': 'run bash recover.sh to verify again',
-    'verify-databases': 'on the recovery host, name these databases with --skip-verification',
+    'verify-databases': 'run bash recover.sh on the recovery host',
     'client-swarm': 'run bash recover.sh on the recovery host',
     snapshot: 'keep a copy of the backup outside this cluster',
     rehearse: 'nothing',

@@ -748,7 +748,7 @@ read_etcd_state_under_key_root() {
   local requests response values value
   printf -v requests 'get --prefix %s\n' "${prefixes[@]/#\//${root}/}" /patroni/ \
     plan-recovery/{accepted,cleared,holds,losses,promotions,quarantine,removed}/ \
-    plan-recovery/{repairs,restore,retired,schemas,set-up,timelines,verdicts,warnings}/
+    plan-recovery/{repairs,reports,restore,retired,schemas,set-up,timelines,verdicts,warnings}/
   response=$(printf '\n%s\n\n' "${requests}"$'get plan-recovery\nget plan-recovery/incident\n' | etcdctl_timed txn -w json) || return
   values=$(grep -o '"H4sI[^"]*' <<<"${response}") || has_exit_status 1 || return # gzip's signature in base64
   for value in ${values//\"/}; do
@@ -767,9 +767,14 @@ read_etcd_state_under_key_root() {
 # == verification.sh
 # Gathers the facts about each database, applies the verification rules to them, and acts on the resulting reports.
 
-# Verifies the given databases, or all databases if none is given. Prints the table of results, and exits if a database
-# is broken or could not be verified.
+# Verifies every database. Prints the table of results, and exits if a database is broken or could not be verified.
 verify_databases() {
+  examine_and_report_databases
+  require_healthy_databases "${REPORTS}"
+}
+
+# Sets REPORTS to the reports of the given databases, or of all, after doing what they ask for. Prints their table.
+examine_and_report_databases() {
   local chosen="${1:-}"
   publish_local_warnings
   REPORTS=$(assess_databases "${chosen}")
@@ -783,7 +788,6 @@ verify_databases() {
   mark_accepted_findings apply
   save_changed_acceptances
   report_databases "${REPORTS}"
-  require_healthy_databases "${REPORTS}"
 }
 
 # Checks each database, and prints a JSON report with its status and problems. If the restored etcd data may be out of
@@ -1284,11 +1288,25 @@ jq_assess_database() {
     # Whether the database was already in the state "failed" before the recovery.
     def had_failed: .state == "failed" and (.run.failed_before as $ids | IN(.id; $ids[]));
 
+    # Whether a host of the database has verified it within 15 minutes, and no update, failover or outage has followed.
+    def has_current_remote_report: .blocker == "elsewhere" and .remote_report != null and .run.purpose == "verdict"
+      and .remote_report.fingerprint == .fingerprint and (.remote_report.age | fabs) <= 900;
+
+    # Whether a finding needs only etcd and the API, so that every host can make it.
+    def needs_no_query: .rule | IN("repair-note", "etcd-members-new", "failover-paused", "no-backup", "host-removed", "host-postponed");
+
+    # Judges a database that this host cannot query, by the findings of a host that can.
+    def remote_rules: select(.blocker == "elsewhere") | first(.nodes[]).hosts[0] as $host
+      | rule("compare-elsewhere"; "unknown"; .run.compared as $ids | IN(.id; $ids[]);
+          "\(.run.host) cannot compare its rows"; "run bash recover.sh --compare \(.id) on \($host)")
+        // rule("elsewhere"; "unknown"; has_current_remote_report | not;
+          "\(.run.host) has no instance of this database, and so cannot query it"; "run bash recover.sh on \($host)")
+        // (.remote_report.findings[] | select(needs_no_query | not))
+      | .is_final = true;
+
     # Reports why a database could not be checked at all.
-    def not_inspected_rules:
+    def not_inspected_rules: remote_rules,
       rule("skipped"; "excused"; .blocker == "skipped"; "skipped with --skip-verification"; empty),
-      rule("elsewhere"; "unknown"; .blocker == "elsewhere";
-        "\(.run.host) has no instance of this database, so Postgres accepts no query from that host"; empty) + {is_final: true},
       rule("unreadable"; "unknown"; .blocker == "unreadable";
         "could not read the database from the API"; "check the Control Plane log"),
       rule("inspection-failed"; "unknown"; .blocker == "failed";
@@ -1598,11 +1616,11 @@ jq_assess_database() {
     | [$replicas[] | primary as $primary | [replica_rules($primary)]] as $streams
     | [$primaries[] as $provider | $primaries[] | select(.node != $provider.node)
       | [subscription_rules($db; $provider)]] as $subscriptions
-    | [not_inspected_rules // (database_rules,
+    | [if .blocker then not_inspected_rules else (database_rules,
         (.instances[] | if .state then instance_rules($db) else unreachable_instance_rules($db) end),
         (.nodes[] | node_rules($db)), $streams[][], $subscriptions[][],
         ($primaries[] | primary_rules($db), unreachable_provider_rules($db; $primaries)),
-        (.drift[] | drift_rules))] as $health
+        (.drift[] | drift_rules)) end] as $health
 
     # The remaining rules apply only to the final verification. The check before a new node is opened to clients uses
     # only the health rules above.
@@ -1638,7 +1656,8 @@ jq_assess_database() {
     | . + {
       findings: [statuses[][0] as $status | $all[] | select(.status == $status) | {rule, status, text, about}],
       status: first((statuses[] | select(IN(.[0]; $all[].status))[1]), "ok"),
-      counts: (if .blocker then ["?", "?", "?"] else [($primaries | ratio($nodes)),
+      verified_by: (if has_current_remote_report then .remote_report | {host, age} else null end),
+      counts: (if has_current_remote_report then .remote_report.counts elif .blocker then ["?", "?", "?"] else [($primaries | ratio($nodes)),
         ($streams | map(select(. == [])) | ratio([$db.nodes[].hosts[1:][]] | length)),
         ($subscriptions | map(select(. == [])) | ratio($nodes * ($nodes - 1)))] end),
       actions: ["note \($new_notes[])", "forget \(.remote_notes // {} | keys[])", ($all[].action | values)],
@@ -1692,9 +1711,9 @@ require_healthy_databases() {
     die 75 "the Control Plane has recovered, but these databases are not healthy: ${broken//,/, }" \
       'follow the table above, then run this script again'
   elif [[ -n "${unverified}" ]]; then
-    advise_verifying_on_other_hosts "${reports}"
+    exit_if_another_host_must_verify "${reports}"
     die 75 "the Control Plane has recovered, but these databases could not be verified: ${unverified//,/, }" \
-      "run this script again. If they cannot be queried from ${HOST}, check them on their own hosts, then add --skip-verification ${unverified}"
+      "follow the table above, and run this script again. To go on without their verdict, add --skip-verification ${unverified}"
   elif [[ -n "${unfinished}" ]]; then
     advise "WARNING: the table above lists work that is left for ${unfinished//,/, }"
   fi
@@ -5206,8 +5225,8 @@ jq_decode_records() {
       patroni: below("/patroni/"), resources: below("\($root)/resource_state/"),
       instances: [below("\($root)/instances/")[] | {id: .instance_id, host: .host_id, database: .database_id,
         scope: "\(.database_id):\(.node_name)", created_at}]}
-      + ([("accepted baselines cleared holds losses promotions quarantine removed repairs restore retired schemas",
-          "set-up timelines verdicts warnings" | . / " ")[]
+      + ([("accepted baselines cleared holds losses promotions quarantine removed repairs reports restore retired",
+          "schemas set-up timelines verdicts warnings" | . / " ")[]
         as $folder | {($folder): below("plan-recovery/\($folder)/")}] | add)
     # Keep a quarantine only if the `created_at` saved with it matches the instance'\''s. An instance that was
     # removed and added again has the same id, but must not inherit the old quarantine.
@@ -6335,8 +6354,8 @@ report_databases() {
 
 # == swarm/remote.sh
 
-# There is nothing to report on Swarm, where every database can be queried from this host.
-advise_verifying_on_other_hosts() { :; }
+# On Swarm, every database can be queried from this host.
+exit_if_another_host_must_verify() { :; }
 
 # == verification.sh
 
@@ -6379,13 +6398,15 @@ jq_format_database_table() {
     def unique_names: unique_by(natural_key);
 
     sort_by(.id | natural_key) | (.[].findings[] | select(.is_accepted).text) |= "accepted: \(.)"
-    | map(select(.has_uncompared_rows)) as $uncompared
+    | map(select(.has_uncompared_rows)) as $uncompared | map(select(.verified_by)) as $remote
     | map(select(.acceptance_id and all(.findings[].status; IN("broken", "unknown") | not))) as $acceptable
     | [["DATABASE", "STATUS", "PRIMARIES", "REPLICAS", "REPLICATION", "LEFT TO DO"],
       (.[] | [.id, .status, .counts[], .findings[0].text // "nothing"],
         (.findings[1:][] | ["", "", "", "", "", .text]))]
     | (transpose | map(map(length) | max + 2)) as $widths
     | (.[] | [range(5) as $i | .[$i] + " " * ($widths[$i] - (.[$i] | length))] + [.[5]] | add),
+      ($remote[] | "Database \(.id) was verified on \(.verified_by.host), \(.verified_by.age) s ago"
+        + if .findings == [] then "" else ". Follow its advice there, except for --accept" end),
       ($uncompared[] | "Database \(.id): \(.verdict.remarks[1:][]?)"),
       ($uncompared | map(select(.status == "ok").id) | select(. != [])
         | "There is no sign of a missed commit, so no rows were compared in this step. To compare them, run: bash recover.sh --compare \(join(","))"),
@@ -6609,6 +6630,10 @@ jq_select_facts() {
       accepted_notes: [$etcd.warnings | own[] | select(.accepted_in != "").text],
       earlier_notes: [$etcd.warnings | own[] | select(.accepted_in | IN("", $etcd.recovery) | not).text],
       remote_notes: ($etcd.repairs | own), losses: [$etcd.losses | own[]],
+      fingerprint: ([$database.updated_at, ($spec.nodes[] | $etcd.patroni["\($id):\(.name)/leader"]),
+        ([$database.instances[]? | instance | select(.is_registered).id] | sort)] | tojson),
+      remote_report: ([$etcd.reports[$id] | values | select(.recovery == $etcd.recovery)
+        | {host, age: ((now | floor) - .saved_at), fingerprint, counts, findings}][0]),
       verdict: ($etcd.verdicts[$id] | {run, checked, notes, findings, remarks, is_unfinished, tables,
         choices: [.plan_id, .questions[]?.choices[]?.id | values], undecided: [.questions[]? | "\(.table) \(.rows)"]}),
       accepted_findings: [$etcd.accepted[$id] | select(.recovery == $etcd.recovery).findings[]],

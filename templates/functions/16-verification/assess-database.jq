@@ -21,11 +21,11 @@ add | . as $db | (.nodes | length) as $nodes | [.instances[]? | select(.state.is
 | [$replicas[] | primary as $primary | [replica_rules($primary)]] as $streams
 | [$primaries[] as $provider | $primaries[] | select(.node != $provider.node)
   | [subscription_rules($db; $provider)]] as $subscriptions
-| [not_inspected_rules // (database_rules,
+| [if .blocker then not_inspected_rules else (database_rules,
     (.instances[] | if .state then instance_rules($db) else unreachable_instance_rules($db) end),
     (.nodes[] | node_rules($db)), $streams[][], $subscriptions[][],
     ($primaries[] | primary_rules($db), unreachable_provider_rules($db; $primaries)),
-    (.drift[] | drift_rules))] as $health
+    (.drift[] | drift_rules)) end] as $health
 
 # The remaining rules apply only to the final verification. The check before a new node is opened to clients uses
 # only the health rules above.
@@ -61,7 +61,8 @@ add | . as $db | (.nodes | length) as $nodes | [.instances[]? | select(.state.is
 | . + {
   findings: [statuses[][0] as $status | $all[] | select(.status == $status) | {rule, status, text, about}],
   status: first((statuses[] | select(IN(.[0]; $all[].status))[1]), "ok"),
-  counts: (if .blocker then ["?", "?", "?"] else [($primaries | ratio($nodes)),
+  verified_by: (if has_current_remote_report then .remote_report | {host, age} else null end),
+  counts: (if has_current_remote_report then .remote_report.counts elif .blocker then ["?", "?", "?"] else [($primaries | ratio($nodes)),
     ($streams | map(select(. == [])) | ratio([$db.nodes[].hosts[1:][]] | length)),
     ($subscriptions | map(select(. == [])) | ratio($nodes * ($nodes - 1)))] end),
   actions: ["note \($new_notes[])", "forget \(.remote_notes // {} | keys[])", ($all[].action | values)],

@@ -31,9 +31,9 @@ require_healthy_databases() {
     die 75 "the Control Plane has recovered, but these databases are not healthy: ${broken//,/, }" \
       'follow the table above, then run this script again'
   elif [[ -n "${unverified}" ]]; then
-    advise_verifying_on_other_hosts "${reports}"
+    exit_if_another_host_must_verify "${reports}"
     die 75 "the Control Plane has recovered, but these databases could not be verified: ${unverified//,/, }" \
-      "run this script again. If they cannot be queried from ${HOST}, check them on their own hosts, then add --skip-verification ${unverified}"
+      "follow the table above, and run this script again. To go on without their verdict, add --skip-verification ${unverified}"
   elif [[ -n "${unfinished}" ]]; then
     advise "WARNING: the table above lists work that is left for ${unfinished//,/, }"
   fi

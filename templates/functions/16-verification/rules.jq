@@ -30,11 +30,25 @@ def set($name; $value): "ALTER SYSTEM SET \($name) = \($value | quoted); SELECT 
 # Whether the database was already in the state "failed" before the recovery.
 def had_failed: .state == "failed" and (.run.failed_before as $ids | IN(.id; $ids[]));
 
+# Whether a host of the database has verified it within 15 minutes, and no update, failover or outage has followed.
+def has_current_remote_report: .blocker == "elsewhere" and .remote_report != null and .run.purpose == "verdict"
+  and .remote_report.fingerprint == .fingerprint and (.remote_report.age | fabs) <= 900;
+
+# Whether a finding needs only etcd and the API, so that every host can make it.
+def needs_no_query: .rule | IN("repair-note", "etcd-members-new", "failover-paused", "no-backup", "host-removed", "host-postponed");
+
+# Judges a database that this host cannot query, by the findings of a host that can.
+def remote_rules: select(.blocker == "elsewhere") | first(.nodes[]).hosts[0] as $host
+  | rule("compare-elsewhere"; "unknown"; .run.compared as $ids | IN(.id; $ids[]);
+      "\(.run.host) cannot compare its rows"; "run bash recover.sh --compare \(.id) on \($host)")
+    // rule("elsewhere"; "unknown"; has_current_remote_report | not;
+      "\(.run.host) has no instance of this database, and so cannot query it"; "run bash recover.sh on \($host)")
+    // (.remote_report.findings[] | select(needs_no_query | not))
+  | .is_final = true;
+
 # Reports why a database could not be checked at all.
-def not_inspected_rules:
+def not_inspected_rules: remote_rules,
   rule("skipped"; "excused"; .blocker == "skipped"; "skipped with --skip-verification"; empty),
-  rule("elsewhere"; "unknown"; .blocker == "elsewhere";
-    "\(.run.host) has no instance of this database, so Postgres accepts no query from that host"; empty) + {is_final: true},
   rule("unreadable"; "unknown"; .blocker == "unreadable";
     "could not read the database from the API"; "check the Control Plane log"),
   rule("inspection-failed"; "unknown"; .blocker == "failed";

@@ -1,8 +1,13 @@
 # Gathers the facts about each database, applies the verification rules to them, and acts on the resulting reports.
 
-# Verifies the given databases, or all databases if none is given. Prints the table of results, and exits if a database
-# is broken or could not be verified.
+# Verifies every database. Prints the table of results, and exits if a database is broken or could not be verified.
 verify_databases() {
+  examine_and_report_databases
+  require_healthy_databases "${REPORTS}"
+}
+
+# Sets REPORTS to the reports of the given databases, or of all, after doing what they ask for. Prints their table.
+examine_and_report_databases() {
   local chosen="${1:-}"
   publish_local_warnings
   REPORTS=$(assess_databases "${chosen}")
@@ -16,7 +21,6 @@ verify_databases() {
   mark_accepted_findings apply
   save_changed_acceptances
   report_databases "${REPORTS}"
-  require_healthy_databases "${REPORTS}"
 }
 
 # Checks each database, and prints a JSON report with its status and problems. If the restored etcd data may be out of

@@ -43,6 +43,9 @@ input as $records | input as $nodes | [$records.instances[]?.database] as $datab
     $nodes,
     databases: {
       held: ($held | words),
+      beyond_recovery_host: [[$records.instances[]?] | group_by(.database)[] | select(all(.host != $recovery_host))
+        | {id: .[0].database, hosts: (map(.host) | unique),
+          is_reported: ($records.reports[.[0].database].recovery == $records.recovery)}],
       unrestored: ($records.restore | if . then keys else null end),
       # A deleted database gives "maybe", because the operator may still want to restore it from its saved spec.
       lack_instances: (if any($records.removed[$databases[]] | values; has_work) or ($records.restore // {}) != {} then "yes"
@@ -60,6 +63,7 @@ input as $records | input as $nodes | [$records.instances[]?.database] as $datab
       $position,
       has_applied: ($last_applied != ""),
       has_tried_set_up: ($is_set_up_tried == "yes"),
+      has_verified_here: ($is_verified_here == "yes"),
       has_left_databases: ($unfinished_databases != ""),
       postponed: (if $postponed == "" then null else $postponed end),
       failure: (if $failure == "" then null else $failure end)}

@@ -72,6 +72,10 @@ def next_step:
       | select(if $this_host.is_server then $run.has_applied else $this_host.has_quarantine | not end)
       | $state.hosts[] | select(.has_quarantine and is_member and (.is_server | not))
       | extra_script("databases/promote.sh"; "promote");
+    # A real run learns from the verify script which host has to verify a database. --status does not run that far.
+    def unreported_databases: $state | select($is_status and .incident.stage == "checked")
+      | list_remote_databases | select(.is_reported or is_named_by($options["--skip-verification"]) | not);
+    def remote_verification: {id: .} | extra_script("databases/verify-databases.sh"; "verify-databases");
     def server_without_timers: $state.hosts[] | select(.lacks_timers) | extra_script("before/install-timer.sh"; "install-timer");
 
   # ---- The conditions of the other actions.
@@ -79,6 +83,10 @@ def next_step:
       and (.machine.needs_new_cluster or $run.has_requests or $options["--reattach"] or any(.hosts[]; .decision) | not);
     def has_nothing_to_show: $is_status and ($state | is_healthy_without_recovery)
       and ($run.has_requests or $options["--from"] | not);
+    # Like the recovery host, this host verifies in every run, unless a host has failed since the recovery.
+    def must_verify_here: ($run.has_verified_here | not) and ($state.host | IN(if $is_status then unreported_databases
+      else $state | select(.incident.stage == "checked" or (.incident.is_verified and all(.hosts[]; .is_down | not)))
+        | list_remote_databases end | .hosts[]));
     def can_set_up: $this_host.lacks_timers and ($run.has_tried_set_up | not);
     def is_cluster_unreadable: $state.cluster.api != "up" or $state.databases.unrestored == null;
 
@@ -121,7 +129,9 @@ def next_step:
       | hand_over(next_client_replacement)
       | hand_over(quarantined_client)
     | stage("databases") # a real run retries the databases first, which --status does not
+      | send("verify-here"; select(must_verify_here) | $state.host | remote_verification)
       | hand_over(select($is_status and $state.incident.stage == "checked") | next_server_replacement)
+      | hand_over(unreported_databases.hosts[0] | remote_verification)
       | send("join-first"; select($run.has_left_databases and .elsewhere == null) | next_server_replacement)
       | run("re-add")
       | run("verify")

@@ -20,7 +20,6 @@ export function listDrawnRules(incident: Incident, loss: Loss): readonly Rule[] 
     startStoppedInstance(incident),
     moveToFresherServer,
     restoreOrDelete,
-    verifyOnOtherHosts(incident),
     openUnreachableNode,
     unlockRepository(incident, loss),
   ];
@@ -119,17 +118,6 @@ const restoreOrDelete: Rule = ({ step, output }) => {
   if (options === undefined || formatStep(step).includes(options)) return undefined;
   return [addOptions(step, ...options.trim().split(' '))];
 };
-
-/** On systemd, Postgres admits its superuser only from the hosts of the database. */
-function verifyOnOtherHosts({ attempt }: Incident): Rule {
-  return async ({ step, output }) => {
-    const commands = [...output.matchAll(/To verify \S+ run on (\S+): (.*)/gu)];
-    const skipped = /then add --skip-verification (\S+)/u.exec(output)?.[1];
-    if (commands.length === 0 || skipped === undefined) return undefined;
-    for (const [, host = '', command = ''] of commands) await attempt(host, command);
-    return [addOptions(step, '--skip-verification', skipped)];
-  };
-}
 
 const openUnreachableNode: Rule = ({ step, output }) => {
   const nodes = /Postgres accepts no query from .*\n.*Fix: .*add --open-node (\S+)/u.exec(

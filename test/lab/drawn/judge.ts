@@ -24,7 +24,6 @@ const secondsInFlight = 5;
 export function findStatus(outputs: readonly string[], database: string): string | undefined {
   return outputs
     .flatMap(findTable)
-    .filter((line) => !line.includes('--skip-verification'))
     .map((line) => line.trim().split(/ {2,}/u))
     .findLast(([id]) => id === database)?.[1];
 }

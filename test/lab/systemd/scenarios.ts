@@ -354,10 +354,11 @@ async function restoreBackupFromBeforeFailover(incident: Incident): Promise<void
   }
   assert.deepEqual([await isReplica(stale), await isReplica(newest)], ['t', 'f']);
   // Postgres only accepts the scripts' queries from the database's own hosts, and host-1 is none of them.
-  const report = await runScript(incident, survivor, 'recover.sh --yes --skip-verification shop');
-  assert.match(report, /shop +NOT VERIFIED/u);
-  const script = `databases/verify-databases.sh --apply --database shop`;
-  assert.match(await runScript(incident, newest, script), /shop +ok/u);
+  const skipped = await runScript(incident, survivor, 'recover.sh --yes --skip-verification shop');
+  assert.match(skipped, /shop +NOT VERIFIED/u);
+  await runScript(incident, newest, 'recover.sh --yes');
+  const report = await runScript(incident, survivor, 'recover.sh --yes');
+  assert.match(report, /shop +ok/u);
   note(['both instances have all 50000 rows', ...findTable(report)].join('\n'));
   await assertRecovered(incident);
 }

@@ -1,2 +1,2 @@
-# There is nothing to report on Swarm, where every database can be queried from this host.
-advise_verifying_on_other_hosts() { :; }
+# On Swarm, every database can be queried from this host.
+exit_if_another_host_must_verify() { :; }

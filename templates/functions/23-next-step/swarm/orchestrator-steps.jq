@@ -7,3 +7,5 @@ def describe_new_cluster: "forcing a new Swarm cluster";
 def join_effects($recovery_host): "joins-swarm:\($recovery_host)";
 # The subject of the effects on the orchestrator itself.
 def orchestrator_subject: "Swarm";
+# The recovery host can query every database, from a container on the database's own network.
+def list_remote_databases: empty;
