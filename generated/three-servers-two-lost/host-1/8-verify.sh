@@ -1293,7 +1293,8 @@ jq_assess_database() {
       and .remote_report.fingerprint == .fingerprint and (.remote_report.age | fabs) <= 900;
 
     # Whether a finding needs only etcd and the API, so that every host can make it.
-    def needs_no_query: .rule | IN("repair-note", "etcd-members-new", "failover-paused", "no-backup", "host-removed", "host-postponed");
+    def needs_no_query:
+      .rule | IN("repair-note", "etcd-members-new", "failover-paused", "no-backup", "host-removed", "host-postponed");
 
     # Judges a database that this host cannot query, by the findings of a host that can.
     def remote_rules: select(.blocker == "elsewhere") | first(.nodes[]).hosts[0] as $host
@@ -1657,7 +1658,8 @@ jq_assess_database() {
       findings: [statuses[][0] as $status | $all[] | select(.status == $status) | {rule, status, text, about}],
       status: first((statuses[] | select(IN(.[0]; $all[].status))[1]), "ok"),
       verified_by: (if has_current_remote_report then .remote_report | {host, age} else null end),
-      counts: (if has_current_remote_report then .remote_report.counts elif .blocker then ["?", "?", "?"] else [($primaries | ratio($nodes)),
+      counts: (if has_current_remote_report then .remote_report.counts elif .blocker then ["?", "?", "?"] else [
+        ($primaries | ratio($nodes)),
         ($streams | map(select(. == [])) | ratio([$db.nodes[].hosts[1:][]] | length)),
         ($subscriptions | map(select(. == [])) | ratio($nodes * ($nodes - 1)))] end),
       actions: ["note \($new_notes[])", "forget \(.remote_notes // {} | keys[])", ($all[].action | values)],

@@ -62,7 +62,8 @@ add | . as $db | (.nodes | length) as $nodes | [.instances[]? | select(.state.is
   findings: [statuses[][0] as $status | $all[] | select(.status == $status) | {rule, status, text, about}],
   status: first((statuses[] | select(IN(.[0]; $all[].status))[1]), "ok"),
   verified_by: (if has_current_remote_report then .remote_report | {host, age} else null end),
-  counts: (if has_current_remote_report then .remote_report.counts elif .blocker then ["?", "?", "?"] else [($primaries | ratio($nodes)),
+  counts: (if has_current_remote_report then .remote_report.counts elif .blocker then ["?", "?", "?"] else [
+    ($primaries | ratio($nodes)),
     ($streams | map(select(. == [])) | ratio([$db.nodes[].hosts[1:][]] | length)),
     ($subscriptions | map(select(. == [])) | ratio($nodes * ($nodes - 1)))] end),
   actions: ["note \($new_notes[])", "forget \(.remote_notes // {} | keys[])", ($all[].action | values)],

@@ -35,7 +35,8 @@ def has_current_remote_report: .blocker == "elsewhere" and .remote_report != nul
   and .remote_report.fingerprint == .fingerprint and (.remote_report.age | fabs) <= 900;
 
 # Whether a finding needs only etcd and the API, so that every host can make it.
-def needs_no_query: .rule | IN("repair-note", "etcd-members-new", "failover-paused", "no-backup", "host-removed", "host-postponed");
+def needs_no_query:
+  .rule | IN("repair-note", "etcd-members-new", "failover-paused", "no-backup", "host-removed", "host-postponed");
 
 # Judges a database that this host cannot query, by the findings of a host that can.
 def remote_rules: select(.blocker == "elsewhere") | first(.nodes[]).hosts[0] as $host
