@@ -39,10 +39,14 @@ export async function createDatabase(cluster: Cluster, database: Database): Prom
 export const addEarlierWal = (cluster: Cluster, database: Database): Promise<void> =>
   runOnEveryNode(cluster, database, 'earlier-wal.sql');
 
-/** Each node makes the same 2 GB of rows for itself, which is much quicker than replicating them. */
-export async function addLargeTable(cluster: Cluster, { nodes }: Database): Promise<void> {
+/** Each node makes the same rows for itself, which is much quicker than replicating them. */
+export async function addLargeTable(
+  cluster: Cluster,
+  { nodes }: Database,
+  megabytes: number,
+): Promise<void> {
   const sql = await readSql('large-rows.sql');
-  for (let batch = 0; batch < 20; batch++) {
+  for (let batch = 0; batch < megabytes / 100; batch++) {
     await Promise.all(
       nodes.map((node) => runScript(cluster, node, `\\set batch ${batch}\n${sql}`)),
     );

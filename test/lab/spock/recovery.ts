@@ -26,6 +26,7 @@ import { addEarlierWal, makeNodesEqual, ordinaryLoad } from './ordinary.ts';
 import { initializePgbench } from './pgbench.ts';
 import { cutPowerOfNewServers } from './power-cuts.ts';
 import { recordProfile } from './profile.ts';
+import { recordPromotionTimes } from './promotion-times.ts';
 import { followRecipe } from './recipe.ts';
 import { hasRegions, survivingRegion } from './regions.ts';
 import { silence, stopServingImages } from './registry.ts';
@@ -111,6 +112,8 @@ export async function playRecovery(
     );
     const closingWords = incident.commands.at(-1)?.output ?? '';
     await recordProfile(incident, survivor);
+    const promoted = shape?.promotesReplica && replicas.find(({ host }) => host === survivor);
+    if (promoted) await recordPromotionTimes(incident, promoted.node, survivor);
     for (const each of databases) await repair(incident, each, survivor, result);
     if (draw.hasDeploy) await deployAndJudge(incident, survivor, closingWords, result);
     const findings = draw.hasNextFailures ? await playNextFailures(site, survivor) : [];

@@ -26,7 +26,7 @@ import { formatSummary, hasPassed, type Played } from './summary.ts';
 
 const usage = `usage: npm run lab:spock -- [OPTION...] [SHAPE[:WORD...][:HOST]...]
   SHAPE       return, destroyed, lagging, young, site, second, diverged, migrated, interrupted, cancelled, crashed, large,
-              reconsidered, partition or together. finish continues a kept cluster's last recovery
+              reconsidered, partition, promoted or promoted-large. finish continues a kept cluster's last recovery
   WORD        idle, no-backup, drift, pgbench, recipe, registry, no-dns, slow, next, cuts or deploy
   --regions   build three regions with a server and a client each, for the shapes return, destroyed, together,
               client-returns, regions-return and regions-destroyed

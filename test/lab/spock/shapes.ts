@@ -72,6 +72,8 @@ export const shapes: Readonly<Record<ShapeName, Shape>> = {
   destroyed: { strike: destroyOthers, recipe: 'replacing-hosts' },
   lagging: { strike: loseWithLaggingReplica, promotesReplica: true },
   young: { strike: loseWithYoungReplica, promotesReplica: true },
+  promoted: { strike: cutPowerWithMegabytes(100), promotesReplica: true },
+  'promoted-large': { strike: cutPowerWithMegabytes(1000), promotesReplica: true },
   site: { strike: destroySite },
   second: { strike: cutPower },
   partition: { strike: cutPowerAfterPartition },
@@ -101,6 +103,8 @@ export const variations = [
   'crashed',
   'reconsidered',
   'large',
+  'promoted',
+  'promoted-large',
 ] as const;
 
 export const regionalShapes = [
@@ -132,6 +136,13 @@ async function cutPower({ stage, cluster }: Incident, survivor: string): Promise
   await lose(stage, cluster, lost);
   await sleep(secondsToLogIn * 1000);
   return { options: `--fenced ${lost.join()} --no-partition`, destroyed: [] };
+}
+
+function cutPowerWithMegabytes(megabytes: number): Shape['strike'] {
+  return async (incident, survivor) => {
+    await addLargeTable(incident.cluster, database, megabytes);
+    return cutPower(incident, survivor);
+  };
 }
 
 async function cutPowerAfterPartition(incident: Incident, survivor: string): Promise<Loss> {
@@ -221,7 +232,7 @@ async function destroyAfterMigration(incident: Incident, survivor: string): Prom
 
 async function destroyWithLargeTable(incident: Incident, survivor: string): Promise<Loss> {
   const { cluster, record } = incident;
-  await addLargeTable(cluster, database);
+  await addLargeTable(cluster, database, 2000);
   const [size] = await query(cluster, n3, "SELECT pg_size_pretty(pg_database_size('app'))");
   await record(`n3 has ${size}`);
   return destroyOthers(incident, survivor);
