@@ -97,6 +97,15 @@ load case
   refute has_step host-1 verify
 }
 
+@test "a database that is not healthy after a failed update is reported with the update's error" {
+  world_after "${verify}"
+  in_world edit_database app '.state = "failed"'
+  fault 'curl */v1/databases/app/tasks' answer \
+    '{"tasks":[{"task_id":"1","type":"update","status":"failed","error":"no access to /backups"}]}'
+  refused 75 'these databases are not healthy: app' "${verify}"
+  assert_line --partial 'The last failed task of database app reports: no access to /backups'
+}
+
 # bats test_tags=exhaustive
 @test "a rerun verifies the databases again" {
   world_after "${verify}"

@@ -28,6 +28,7 @@ require_healthy_databases() {
   IFS=';' read -r broken unverified unfinished <<<"${lists}"
   if [[ -n "${broken}${unverified}" ]]; then log "The facts behind the table of databases: ${reports//$'\n'/ }"; fi
   if [[ -n "${broken}" ]]; then
+    report_failed_tasks "${reports}"
     die 75 "the Control Plane has recovered, but these databases are not healthy: ${broken//,/, }" \
       'follow the table above, then run this script again'
   elif [[ -n "${unverified}" ]]; then
@@ -37,4 +38,15 @@ require_healthy_databases() {
   elif [[ -n "${unfinished}" ]]; then
     advise "WARNING: the table above lists work that is left for ${unfinished//,/, }"
   fi
+}
+
+# Quotes the error that has left a broken database in the state "failed". The table can show only its effects.
+report_failed_tasks() {
+  local reports="$1"
+  local databases database error
+  databases=$(jq -r 'select(.state == "failed" and any(.findings[]; .status == "broken")).id' <<<"${reports}")
+  for database in ${databases}; do
+    error=$(get_database_tasks "${database}" | jq -r 'map(select(.status == "failed"))[-1].error // empty') || continue
+    if [[ -n "${error}" ]]; then info "The last failed task of database ${database} reports: ${error}"; fi
+  done
 }
