@@ -81,6 +81,7 @@ describe('the judge', () => {
       before: observe(),
       after: observe(),
       stopped,
+      updated: [],
       screen: '',
       ...evidence,
     });

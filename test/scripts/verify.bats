@@ -104,6 +104,7 @@ load case
     '{"tasks":[{"task_id":"1","type":"update","status":"failed","error":"no access to /backups"}]}'
   refused 75 'these databases are not healthy: app' "${verify}"
   assert_line --partial 'The last failed task of database app reports: no access to /backups'
+  assert_line --regexp 'send the spec again with POST [^ ]+/v1/databases/app$'
 }
 
 # bats test_tags=exhaustive

@@ -47,6 +47,8 @@ report_failed_tasks() {
   databases=$(jq -r 'select(.state == "failed" and any(.findings[]; .status == "broken")).id' <<<"${reports}")
   for database in ${databases}; do
     error=$(get_database_tasks "${database}" | jq -r 'map(select(.status == "failed"))[-1].error // empty') || continue
-    if [[ -n "${error}" ]]; then info "The last failed task of database ${database} reports: ${error}"; fi
+    if [[ -z "${error}" ]]; then continue; fi
+    info "The last failed task of database ${database} reports: ${error}"
+    info "  Repair what that error names, and then send the spec again with POST ${RECOVERY_API}/v1/databases/${database}"
   done
 }

@@ -1,15 +1,16 @@
 // The advice that only drawn incidents meet. The operator knows what has become of each host, and otherwise types what is printed.
 
 import { chmod } from 'node:fs/promises';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { addOptions, formatStep, type Rule } from '../../../compiler/drill/operator/operator.ts';
 import { getClosingLine } from '../../../compiler/drill/operator/rules.ts';
 import { hostOf, waitHealthy } from '../cluster.ts';
-import { sharedFolderOf } from '../machines.ts';
+import { sharedFolderOf, until } from '../machines.ts';
 import type { Incident } from '../spock/incident.ts';
 import { type Loss, listHostsWith } from './draw.ts';
 import { lockedFolder } from './history.ts';
+import { getDatabase } from './observe.ts';
 
 export function listDrawnRules(incident: Incident, loss: Loss): readonly Rule[] {
   return [
@@ -149,6 +150,28 @@ function unlockRepository(incident: Incident, loss: Loss): Rule {
     await chmod(join(sharedFolderOf(cluster.network), lockedFolder), 0o777);
     await record('The owner makes the repository writable.');
     isLocked = false;
+    const url = /send the spec again with POST (\S+)/u.exec(output)?.[1];
+    if (url !== undefined) await sendSpecAgain(incident, step.host, url);
     return [step];
   };
 }
+
+async function sendSpecAgain(
+  { cluster, type }: Incident,
+  host: string,
+  url: string,
+): Promise<void> {
+  await type(
+    host,
+    `curl -fsS ${url} | jq '{spec}' | curl -fsS -o /dev/null --data-binary @- -H Content-Type:application/json ${url}`,
+  );
+  await until(`the update of ${basename(url)}`, 600, async () => {
+    await sleep(3000);
+    return (await getDatabase(cluster, host, basename(url))).state === 'available' || null;
+  });
+}
+
+export const listDatabasesUpdatedByOwner = (commands: Incident['commands']): readonly string[] =>
+  commands
+    .filter(({ command }) => command.includes('{spec}'))
+    .map(({ command }) => basename(command));

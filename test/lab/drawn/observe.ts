@@ -14,6 +14,7 @@ export type Observation = {
 };
 
 type DatabaseRecord = {
+  readonly state: string;
   readonly spec: Spec;
   readonly instances: readonly Readonly<Record<'id' | 'node_name' | 'host_id' | 'state', string>>[];
 };

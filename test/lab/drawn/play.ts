@@ -6,7 +6,7 @@ import { ordinaryLoad } from '../spock/ordinary.ts';
 import { directory } from '../spock/recovery.ts';
 import type { Stage } from '../stage.ts';
 import type { State } from '../state.ts';
-import { hasStartedInstance } from './advice.ts';
+import { hasStartedInstance, listDatabasesUpdatedByOwner } from './advice.ts';
 import {
   type Draw,
   describeEvent,
@@ -146,7 +146,8 @@ async function playLoss(
         loss.fates[host] === undefined ||
         (loss.fates[host] === 'returns' && platform.name === 'swarm'),
     );
-  const sideEffects = findSideEffects(draw, { before, after, stopped, screen });
+  const updated = listDatabasesUpdatedByOwner(commands);
+  const sideEffects = findSideEffects(draw, { before, after, stopped, updated, screen });
   for (const text of sideEffects) await incident.record(`oracle  | ${text}`);
   const { verdicts, faults } = await judge(
     incident,

@@ -16,6 +16,8 @@ export type Evidence = {
   readonly after: Observation;
   /** The instances that were stopped through the API, and have to stay stopped. */
   readonly stopped: readonly Instance[];
+  /** The databases that their owner has updated, which may restart them. */
+  readonly updated: readonly string[];
   /** What the operator was shown before restoring quorum. No other step announces a restart of Postgres. */
   readonly screen: string;
 };
@@ -58,12 +60,13 @@ function findChangedSpecs(draw: Draw, { before, after }: Evidence): readonly str
 }
 
 /** A bystander is a database without an instance on a lost host. */
-function findRestarts(draw: Draw, { before, after, screen }: Evidence): readonly string[] {
+function findRestarts(draw: Draw, { before, after, updated, screen }: Evidence): readonly string[] {
   const isAnnounced = ({ database, node, host }: Instance): boolean =>
     screen.includes(`restarts every container on ${host}`) ||
     (draw.clients.includes(host) && screen.includes('restarts the containers of any worker')) ||
     new RegExp(`^ +${database}:${node} .*restart`, 'mu').test(screen);
   return draw.databases
+    .filter(({ id }) => !updated.includes(id))
     .map((database) => listInstances([database]))
     .filter((instances) => instances.every(({ host }) => draw.loss.fates[host] === undefined))
     .flat()
