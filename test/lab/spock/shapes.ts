@@ -118,6 +118,7 @@ export type ShapeName = (typeof basicShapes | typeof variations | typeof regiona
 
 /** By then, Swarm has noticed the loss, and nodes that have a replica are read-only. */
 export const secondsToLogIn = 45;
+const secondsToCatchUp = 15;
 
 const othersOf = ({ hosts }: Cluster, survivor: string): readonly string[] =>
   hosts.filter(({ id, mode }) => mode === 'server' && id !== survivor).map(({ id }) => id);
@@ -138,10 +139,17 @@ async function cutPower({ stage, cluster }: Incident, survivor: string): Promise
   return { options: `--fenced ${lost.join()} --no-partition`, destroyed: [] };
 }
 
+/** No commit is in flight, so the old primary has none of its own. A partition is not ruled out, so its node is held. */
 function cutPowerWithMegabytes(megabytes: number): Shape['strike'] {
-  return async (incident, survivor) => {
-    await addLargeTable(incident.cluster, database, megabytes);
-    return cutPower(incident, survivor);
+  return async ({ stage, cluster, withoutWrites }, survivor) => {
+    const lost = othersOf(cluster, survivor);
+    await withoutWrites(async () => {
+      await addLargeTable(cluster, database, megabytes);
+      await sleep(secondsToCatchUp * 1000);
+      await lose(stage, cluster, lost);
+    });
+    await sleep(secondsToLogIn * 1000);
+    return { options: `--fenced ${lost.join()}`, destroyed: [] };
   };
 }
 
