@@ -101,10 +101,14 @@ load case
   world_after "${verify}"
   in_world edit_database app '.state = "failed"'
   fault 'curl */v1/databases/app/tasks' answer \
-    '{"tasks":[{"task_id":"1","type":"update","status":"failed","error":"no access to /backups"}]}'
+    '{"tasks":[{"task_id":"1","type":"update","status":"failed","error":"no access to /backups"},{"task_id":"2","type":"node_backup","status":"failed","error":"no stanza"}]}'
   refused 75 'these databases are not healthy: app' "${verify}"
-  assert_line --partial 'The last failed task of database app reports: no access to /backups'
+  assert_line --partial 'The last update of database app has failed: no access to /backups'
   assert_line --regexp 'send the spec again with POST [^ ]+/v1/databases/app$'
+  clear_faults
+  fault 'curl */v1/databases/app/tasks' answer '{"tasks":[{"task_id":"1","type":"delete","status":"failed","error":"busy"}]}'
+  refused 75 'these databases are not healthy: app' "${verify}"
+  refute_output --partial 'send the spec again'
 }
 
 # bats test_tags=exhaustive

@@ -28,7 +28,7 @@ require_healthy_databases() {
   IFS=';' read -r broken unverified unfinished <<<"${lists}"
   if [[ -n "${broken}${unverified}" ]]; then log "The facts behind the table of databases: ${reports//$'\n'/ }"; fi
   if [[ -n "${broken}" ]]; then
-    report_failed_tasks "${reports}"
+    report_failed_updates "${reports}"
     die 75 "the Control Plane has recovered, but these databases are not healthy: ${broken//,/, }" \
       'follow the table above, then run this script again'
   elif [[ -n "${unverified}" ]]; then
@@ -40,15 +40,21 @@ require_healthy_databases() {
   fi
 }
 
-# Quotes the error that has left a broken database in the state "failed". The table can show only its effects.
-report_failed_tasks() {
+# Quotes the error of the update that has left a broken database in the state "failed". The table can show only its
+# effects. A failed backup does not cause that state, and sending the spec again does not finish a restore or a deletion.
+report_failed_updates() {
   local reports="$1"
-  local databases database error
+  local databases database tasks error
   databases=$(jq -r 'select(.state == "failed" and any(.findings[]; .status == "broken")).id' <<<"${reports}")
   for database in ${databases}; do
-    error=$(get_database_tasks "${database}" | jq -r 'map(select(.status == "failed"))[-1].error // empty') || continue
+    if ! tasks=$(get_database_tasks "${database}"); then
+      info "Could not read why database ${database} has failed. See GET ${RECOVERY_API}/v1/databases/${database}/tasks"
+      continue
+    fi
+    error=$(jq -r 'map(select(IN(.type; "create", "update", "restore", "delete")))[-1]
+      | select(.status == "failed" and IN(.type; "create", "update")).error // empty' <<<"${tasks}")
     if [[ -z "${error}" ]]; then continue; fi
-    info "The last failed task of database ${database} reports: ${error}"
+    info "The last update of database ${database} has failed: ${error}"
     info "  Repair what that error names, and then send the spec again with POST ${RECOVERY_API}/v1/databases/${database}"
   done
 }
