@@ -2,6 +2,7 @@
 // What a repair changes, on which evidence, and how it is undone.
 
 import { expect, test } from 'vitest';
+import { setHostState } from '../cluster.ts';
 import { expectExit } from '../host.ts';
 import { logWrites } from '../real/logged-writes.ts';
 import { hasSpock, startNodes } from '../real/nodes.ts';
@@ -62,6 +63,21 @@ test('a survivor gets the inserts, updates and deletes that it has missed, and o
   expectListedBy('repair', ['CREATE SCHEMA plan_recovery', 'DELETE']);
   expectExit(await verify(), 0, /db1 +REPAIR/u);
   expect(rowsOf('n2', ...tables)).toBe(lagging);
+});
+
+test('a repair that was left for later is made after the replacement has joined under the same name', async () => {
+  const { cluster, loseN3, runScript, repair, expectEqual } = await startSurvivors(orders);
+  await loseN3('INSERT INTO orders VALUES (1)');
+  const { hosts } = cluster;
+  const removal = await runScript('remove-host-3', '--apply');
+  expectExit(removal, 75, 'Leave db1 for later');
+  cluster.hosts = hosts;
+  setHostState(cluster, 'host-3', 'healthy');
+  for (const each of cluster.database.instances)
+    if (each.node_name === 'n3') each.state = 'unknown';
+  const approval = ['--approve', findProposal(removal.output)];
+  expectExit(await repair('--apply', '--also', 'host-3', ...approval), 0, 'on n2 (1 insert)');
+  expectEqual('orders');
 });
 
 test('columns of any type and collation are compared by their exact text, and repaired', {
