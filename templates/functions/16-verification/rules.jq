@@ -14,6 +14,7 @@
 include "etcd-servers";
 include "failovers";
 include "reasons";
+include "report-lifetime";
 include "schema-approvals";
 include "schema-difference";
 
@@ -30,20 +31,23 @@ def set($name; $value): "ALTER SYSTEM SET \($name) = \($value | quoted); SELECT 
 # Whether the database was already in the state "failed" before the recovery.
 def had_failed: .state == "failed" and (.run.failed_before as $ids | IN(.id; $ids[]));
 
-# Whether a host of the database has verified it within 15 minutes, and no update, failover or outage has followed.
+# Whether a host of the database has verified it recently, and no update, failover or outage has followed.
 def has_current_remote_report: .blocker == "elsewhere" and .remote_report != null and .run.purpose == "verdict"
-  and .remote_report.fingerprint == .fingerprint and (.remote_report.age | fabs) <= 900;
+  and .remote_report.fingerprint == .fingerprint and (.remote_report.age | fabs) <= report_lifetime;
 
 # Whether a finding needs only etcd and the API, so that every host can make it.
 def needs_no_query:
   .rule | IN("repair-note", "etcd-members-new", "failover-paused", "no-backup", "host-removed", "host-postponed");
 
-# Judges a database that this host cannot query, by the findings of a host that can.
-def remote_rules: select(.blocker == "elsewhere") | first(.nodes[]).hosts[0] as $host
+# Judges a database that this host cannot query, by the findings of a host that can. Of the database's hosts, it
+# prefers one on which Patroni runs, because the others may be down.
+def remote_rules: select(.blocker == "elsewhere")
+  | first((.instances[] | select(.is_registered).host), .nodes[].hosts[]) as $host
   | rule("compare-elsewhere"; "unknown"; .run.compared as $ids | IN(.id; $ids[]);
       "\(.run.host) cannot compare its rows"; "run bash recover.sh --compare \(.id) on \($host)")
-    // rule("elsewhere"; "unknown"; has_current_remote_report | not;
+    // (rule("elsewhere"; "unknown"; has_current_remote_report | not;
       "\(.run.host) has no instance of this database, and so cannot query it"; "run bash recover.sh on \($host)")
+      | .about = [$host])
     // (.remote_report.findings[] | select(needs_no_query | not))
   | .is_final = true;
 

@@ -1,6 +1,8 @@
 # Builds the state document from recover.sh's observations: see get_state there. Reads the result of
 # read_etcd_database_state, or null if etcd has not been read, and then the database nodes. Each line of $hosts is
 # ID MEMBERSHIP DECISION CONFIRMATION, and each line of $scripts is PATH ROLE HOST TARGET WHEN.
+include "report-lifetime";
+
 def words: [scan("[^, \n]+")];
 def lines: [split("\n")[] | select(. != "")];
 def is_in($list): IN($list | words[]);
@@ -44,8 +46,9 @@ input as $records | input as $nodes | [$records.instances[]?.database] as $datab
     databases: {
       held: ($held | words),
       beyond_recovery_host: [[$records.instances[]?] | group_by(.database)[] | select(all(.host != $recovery_host))
-        | {id: .[0].database, hosts: (map(.host) | unique),
-          is_reported: ($records.reports[.[0].database].recovery == $records.recovery)}],
+        | .[0].database as $id
+        | {$id, hosts: (unique_by(.host) | sort_by($records.patroni["\(.scope)/members/\(.id)"] == null) | map(.host)),
+          is_reported: any($records.reports[$id] | values; .recovery == $records.recovery and now - .saved_at <= report_lifetime)}],
       unrestored: ($records.restore | if . then keys else null end),
       # A deleted database gives "maybe", because the operator may still want to restore it from its saved spec.
       lack_instances: (if any($records.removed[$databases[]] | values; has_work) or ($records.restore // {}) != {} then "yes"

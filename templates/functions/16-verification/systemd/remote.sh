@@ -5,7 +5,7 @@
 exit_if_another_host_must_verify() {
   local reports="$1"
   local fields host databases
-  fields=$(jq -sr 'map(select(any(.findings[]; .rule == "elsewhere")) | {id, host: first(.nodes[]).hosts[0]})
+  fields=$(jq -sr 'map({id, host: (.findings[] | select(.rule == "elsewhere").about[0])})
     | group_by(.host)[0] | values | "\(.[0].host) \(map(.id) | sort | join(", "))"' <<<"${reports}")
   if [[ -z "${fields}" ]]; then return 0; fi
   read -r host databases <<<"${fields}"
