@@ -25,6 +25,7 @@ import type { Incident } from './incident.ts';
 import { probeArchive } from './oracle.ts';
 import { addLargeTable, ordinaryLoad } from './ordinary.ts';
 import { partitionThenCutPower } from './partition.ts';
+import { addBallast } from './promotion-times.ts';
 import { hasRegions, regionalDatabases, survivingRegion } from './regions.ts';
 import { serveSavedImages } from './registry.ts';
 import { takeBackup } from './situations.ts';
@@ -118,7 +119,6 @@ export type ShapeName = (typeof basicShapes | typeof variations | typeof regiona
 
 /** By then, Swarm has noticed the loss, and nodes that have a replica are read-only. */
 export const secondsToLogIn = 45;
-const secondsToCatchUp = 15;
 
 const othersOf = ({ hosts }: Cluster, survivor: string): readonly string[] =>
   hosts.filter(({ id, mode }) => mode === 'server' && id !== survivor).map(({ id }) => id);
@@ -144,13 +144,25 @@ function cutPowerWithMegabytes(megabytes: number): Shape['strike'] {
   return async ({ stage, cluster, withoutWrites }, survivor) => {
     const lost = othersOf(cluster, survivor);
     await withoutWrites(async () => {
-      await addLargeTable(cluster, database, megabytes);
-      await sleep(secondsToCatchUp * 1000);
+      await addBallast(cluster, await findReplicaOn(cluster, survivor), megabytes);
+      await waitForQuietReplication(cluster);
       await lose(stage, cluster, lost);
     });
     await sleep(secondsToLogIn * 1000);
     return { options: `--fenced ${lost.join()}`, destroyed: [] };
   };
+}
+
+/** Waits until every replica and subscriber has confirmed all WAL that its primary had written before the call. */
+async function waitForQuietReplication(cluster: Cluster): Promise<void> {
+  for (const node of database.nodes) {
+    const [end] = await query(cluster, node, 'SELECT pg_current_wal_lsn()');
+    const sql = `SELECT bool_and(coalesce(flush_lsn >= '${end}', false)) FROM pg_stat_replication`;
+    await until(`the replication from ${node.name} to catch up`, 600, async () => {
+      const [hasCaughtUp] = await query(cluster, node, sql);
+      return hasCaughtUp === 't' || sleep(2000, null);
+    });
+  }
 }
 
 async function cutPowerAfterPartition(incident: Incident, survivor: string): Promise<Loss> {
