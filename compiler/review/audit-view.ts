@@ -161,17 +161,17 @@ function listPreflightChecksForAudit(examples: readonly PlanExample[], { scripts
   const checks = new Map<string, { readonly link: string; readonly users: Set<string> }>();
   for (const { path, role } of examples) {
     const functions = indexFunctions(locateSections(scripts.get(path) ?? ''));
-    for (const { name, requirement } of listPreflightChecks(functions)) {
-      const check = checks.get(requirement || name) ?? {
+    for (const { name, summary } of listPreflightChecks(functions)) {
+      const check = checks.get(summary || name) ?? {
         link: `${path}#${name}`,
         users: new Set(),
       };
       check.users.add(getJobName(role));
-      checks.set(requirement || name, check);
+      checks.set(summary || name, check);
     }
   }
-  return [...checks].map(([requirement, { link, users }]) => ({
-    requirement: [requirement],
+  return [...checks].map(([summary, { link, users }]) => ({
+    summary: [summary],
     link,
     users: users.size === examples.length ? '' : [...users].join(', '),
   }));

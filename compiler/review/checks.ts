@@ -1,5 +1,4 @@
-// Finds the preflight checks of a script. The review describes each with the sentence "Exits unless ..." from its
-// comment.
+// Finds the preflight checks of a script. The audit describes each with the first sentence of its comment.
 
 import type { Functions } from '../emit/usual-path.ts';
 import { listCommands } from './paths.ts';
@@ -7,8 +6,8 @@ import { listCommands } from './paths.ts';
 interface Check {
   /** The name of the function that performs the check. */
   readonly name: string;
-  /** The words after "Exits unless" in the function's comment. Empty if the comment has no such sentence. */
-  readonly requirement: string;
+  /** The first sentence of the function's comment. Empty if it has no comment. */
+  readonly summary: string;
 }
 
 /**
@@ -20,8 +19,8 @@ export function listPreflightChecks(functions: Functions): readonly Check[] {
     program === 'die' ? 'preflight' : program,
   );
   return [...new Set(called)]
-    .map((name) => ({ name, requirement: readExitsUnlessClause(functions.get(name) ?? '') }))
-    .filter(({ name, requirement }) => requirement !== '' || canStopScript(name, functions));
+    .filter((name) => canStopScript(name, functions))
+    .map((name) => ({ name, summary: readFirstSentence(functions.get(name) ?? '') }));
 }
 
 /**
@@ -38,7 +37,7 @@ function canStopScript(name: string, functions: Functions): boolean {
   );
 }
 
-function readExitsUnlessClause(code: string): string {
+function readFirstSentence(code: string): string {
   const comment = /^(?:#.*\n)*/u.exec(code)?.[0].replace(/^# ?/gmu, '').replaceAll('\n', ' ');
-  return /^Exits unless (.*?)\. /u.exec(comment ?? '')?.[1] ?? '';
+  return /^.*?\.(?= )/u.exec(comment ?? '')?.[0] ?? '';
 }

@@ -123,11 +123,11 @@ describe.each([
     expect([...new Set(unmentioned)]).toEqual([]);
   });
 
-  test('the comment of every preflight check begins with "Exits unless ..."', () => {
+  test('every preflight check has a comment that the audit can show', () => {
     const checks = scripts.flatMap(({ text }) =>
       listPreflightChecks(indexFunctions(locateSections(text))),
     );
-    const names = checks.filter(({ requirement }) => requirement === '').map(({ name }) => name);
+    const names = checks.filter(({ summary }) => summary === '').map(({ name }) => name);
     expect(checks.length).toBeGreaterThan(100);
     expect([...new Set(names)]).toEqual([]);
   });
