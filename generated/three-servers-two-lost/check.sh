@@ -64,7 +64,6 @@ readonly PLAN_FAMILY='4e87e8d7'
 readonly -a RECOVERY_HOSTS=('host-1')
 readonly OTHER_BUNDLE_ADVICE='with its bundle (to compile one, declare it "alive" and set recovery.host to it)'
 readonly LOOPBACK_ETCD='https://127.0.0.1:32379'
-readonly DOCKER_SOCKET='/var/run/docker.sock'
 readonly STACK='control-plane'
 readonly STACK_FILE=''
 readonly DEADLINE_STOP='60'
@@ -274,8 +273,8 @@ require_machine_id() {
 # Messages, options, waits, tools and files. Nothing here knows about a cluster.
 # An error says what failed and what to do next. Every wait has a limit. Data is renamed, never deleted.
 #
-# Sets: BUNDLED_TOOLS_DIR, HEARTBEAT_PID, LAST_STATE, OPTIONS, PATH, PLAN_HEARTBEAT_FD, PLAN_TERMINAL_RELAY,
-#   PLAN_VERIFIED_TOOLS, WAIT_FACTOR
+# Sets: BUNDLED_TOOLS_DIR, EXIT_HOOKS, HEARTBEAT_PID, LAST_STATE, OPTIONS, PATH, PLAN_HEARTBEAT_FD,
+#   PLAN_TERMINAL_RELAY, PLAN_VERIFIED_TOOLS, WAIT_FACTOR
 
 # == time.sh
 # Every wait has a time limit, which --wait-factor multiplies for a slow disk or network. Callers pass the normal number
@@ -365,31 +364,6 @@ require_recoverable_host() {
   require_service_matches_inventory "${directory}"
 }
 
-# Exits unless the installed Control Plane is of the release that wrote the backup.
-# Rarely: a backup is restored
-require_installed_version_fits_backup() {
-  local version
-  if [[ ! -e "${SCRATCH}/backup/running.json" ]]; then return 0; fi
-  version=$(get_installed_version)
-  require_version_fits_backup 'this machine' "${version}"
-}
-
-# Exits if etcd is running on another server, because restoring a backup here would then be wrong. That server has newer
-# data than any backup, and may already have been recovered. Only the peer ports are tested, because this machine has no
-# certificates with which to query etcd.
-require_no_other_etcd_running() {
-  local host listening
-  local -a peer_urls=()
-  for host in "${OTHER_SERVERS[@]}"; do peer_urls+=("${PEER_URL_OF["${host}"]}"); done
-  listening=$(get_listening_endpoints 3 "${peer_urls[@]}")
-  for host in "${OTHER_SERVERS[@]}"; do
-    if is_listed "${PEER_URL_OF["${host}"]}" "${listening}"; then
-      die 75 "${DATA_DIR} contains no Control Plane data, but etcd is running on ${host}" \
-        "on ${host}, run bash recover.sh. If that host has already been recovered, run this script again in a minute"
-    fi
-  done
-}
-
 # Exits if phase 2 has already restored data, and --from now asks for something else.
 require_unchanged_restore_source() {
   local restored
@@ -411,62 +385,27 @@ require_control_plane_still_stopped() {
   fi
 }
 
-require_matching_file_checksum() {
-  local file="$1" expected="$2"
-  local actual fix="copy the right snapshot to ${file}, or name another backup with --from FILE"
-  require_responding_file_system "${file}" "${fix}"
-  if [[ ! -f "${file}" ]]; then die 78 "${file} does not exist" "${fix}"; fi
-  if [[ -z "${expected}" ]]; then return; fi
-  actual=$(sha256sum <"${file}" | cut -d ' ' -f 1)
-  if [[ "${actual}" != "${expected}" ]]; then
-    die 78 "${file} is not the snapshot that the inventory names: its SHA-256 is ${actual}" "${fix}"
-  fi
-}
-
 # Exits unless the data to restore is intact, fits on the disk, suits the installed Control Plane release, and is at
 # least as new as that of every server that answers.
 # Without --from, the data must also be at least as new as every local backup.
 # Sets LOCAL_BACKUPS. If this host's etcd is not running, also sets FILE_REVISION, the revision of etcd's database file.
 require_usable_restore_source() {
-  local own_revision
   LOCAL_BACKUPS='' FILE_REVISION=''
   if [[ "${SOURCE}" != 'restored' && "${REVISION_OF["${HOST}"]}" == 'unknown' ]]; then
     FILE_REVISION=$(get_intact_database_revision)
   fi
-  if [[ -n "${BACKUP_FILE}" ]]; then require_room_to_restore; fi
-  if [[ "${SOURCE}" == 'backup' ]]; then
-    require_installed_version_fits_backup
-    require_no_newer_data_elsewhere "${BACKUP_REVISION}"
-    require_backup_voters_fenced
-    own_revision=$(get_own_revision)
-    if ((${own_revision:-0} > BACKUP_REVISION)); then
-      warn "this host's etcd has newer data (revision ${own_revision}), which will be set aside"
-    fi
-  elif [[ "${SOURCE}" == 'local' ]]; then
+  # Rarely: a backup is restored
+  if [[ -n "${BACKUP_FILE}" ]]; then require_usable_backup; fi
+  if [[ "${SOURCE}" == 'local' ]]; then
     require_usable_local_etcd_data
     LOCAL_BACKUPS=$(list_backups_by_revision)
     # If the revision of this host's data is still unknown, the checks for newer data are skipped here. Phase 1 makes
     # them later, before it stops anything.
-    if [[ -n "${BACKUP_FILE}" ]]; then
-      own_revision=$(get_own_revision)
-      if ((BACKUP_REVISION > ${own_revision:-0})); then require_installed_version_fits_backup; fi
-    elif [[ "${REVISION_OF["${HOST}"]}" != 'unknown' ]]; then
+    if [[ -z "${BACKUP_FILE}" && "${REVISION_OF["${HOST}"]}" != 'unknown' ]]; then
       require_no_newer_data_elsewhere "${REVISION_OF["${HOST}"]}"
       if ! is_own_data_requested; then require_no_newer_backup "${REVISION_OF["${HOST}"]}" "${LOCAL_BACKUPS}"; fi
     fi
   fi
-}
-
-# Checks that every voting etcd member in the backup is either in the inventory or named in --fenced. Any other member
-# could still be running, because the inventory may be out of date.
-require_backup_voters_fenced() {
-  local voter
-  for voter in ${BACKUP_VOTERS}; do
-    if ! is_listed "${voter}" "${SERVERS[*]} ${OPTIONS[--fenced]:-}"; then
-      die 78 "${voter} was a voting member when the backup was taken, but is not in this bundle's inventory" \
-        "use a current bundle; or, if ${voter} is off for good, add --fenced ${voter}"
-    fi
-  done
 }
 
 # Exits unless this host's etcd data is complete and belongs to this cluster, and there is room to restore it.
@@ -622,40 +561,6 @@ require_service_stopped() {
   if [[ "${replicas}" != 0 || "${state}" != 'stopped' ]]; then
     die 78 "${SERVICE} must be stopped, but is scaled to ${replicas} and its container is ${state}" \
       "docker service scale --detach ${SERVICE}=0, then run this script again"
-  fi
-}
-
-# ==== 2. Addresses ====================================================================================================
-# A host may come back at a different address from the one in the inventory. The variables that contain addresses are
-# rewritten when a script starts, so all other functions, and the dry run's list of changes, use the current address.
-#
-# Sets: FORMER_ADDRESS_OF, SAVED_ADDRESS_CHANGES
-# State in plan-recovery/, on disk or in etcd: addresses
-
-# == former-addresses.sh
-# Finds etcd members and certificates that still use a host's old IP address after that address has changed.
-
-# Exits unless etcd has stopped at each moved server's old IP address. A machine at the old address could still be
-# running the old cluster. The other checks would miss that machine, because they probe only the new address.
-require_no_etcd_at_old_addresses() {
-  local seconds="${1:-1.3}" # allows for one lost packet
-  local host former url listening fix
-  local -A host_at=()
-  for host in "${!FORMER_ADDRESS_OF[@]}"; do
-    former="${FORMER_ADDRESS_OF["${host}"]}"
-    if ! is_one_of "${host}" "${SERVERS[@]}" || has_interface_with_address "${former}"; then continue; fi
-    url=$(get_url_with_address "${PEER_URL_OF["${host}"]}" "${former}")
-    host_at["${url}"]="${host}"
-  done
-  if ((${#host_at[@]} == 0)); then return 0; fi
-  listening=$(get_listening_endpoints "${seconds}" "${!host_at[@]}")
-  if [[ -n "${listening}" ]]; then
-    host="${host_at["${listening%%$'\n'*}"]}" former="${FORMER_ADDRESS_OF["${host}"]}"
-    fix="power that machine off, then run this script again. Only if that machine is not part of this cluster, leave it on, and run: ip route add unreachable ${former}"
-    if [[ "${host}" == "${HOST}" ]]; then
-      fix="first check that this address belongs to another machine. $(print_nat_advice "${former}"), and leave out --address. Otherwise ${fix}"
-    fi
-    die 78 "etcd is listening at ${former}, the former address of ${host}, which risks split brain" "${fix}"
   fi
 }
 
@@ -839,21 +744,10 @@ require_no_newer_backup() {
 # Gives the Swarm a leader again or creates a new one, and brings the other hosts back into it. A rollback restores
 # etcd's data, but does not undo these changes to the Swarm.
 #
-# Sets: MANAGER_COUNT_PID, STACK_SOURCE, SWARM_ACTION, SWARM_SETTINGS
+# Sets: MANAGER_COUNT_PID, SWARM_ACTION, SWARM_SETTINGS
 # State in plan-recovery/, on disk or in etcd: snapshots
 
 # == force-new-cluster.sh
-
-# Refuses to create a Swarm while the old Swarm's files exist. After --force-new-cluster has failed, Docker can report
-# no Swarm although those files are intact. A deliberate "docker swarm leave" would have deleted them.
-require_no_leftover_swarm_state() {
-  local docker_root
-  docker_root=$(get_docker_info .DockerRootDir)
-  if [[ -s "${docker_root}/swarm/docker-state.json" ]]; then
-    die 75 "Docker reports no Swarm, but ${docker_root}/swarm still has the files of a Swarm" \
-      "systemctl restart docker, then run this script again. Only if Docker still reports no Swarm, rename ${docker_root}/swarm. This script then creates a new Swarm"
-  fi
-}
 
 require_swarm_manager() {
   local fields node_state is_manager error
@@ -928,47 +822,6 @@ require_no_other_recovery_in_swarm() {
   if [[ -n "${recoveries}" ]]; then
     die 78 "another host of this Swarm is being recovered: ${recoveries}" \
       'finish the recovery on that host; if it is already over: docker node update --label-rm plan.recovery NODE'
-  fi
-}
-
-# ==== 7. Archives =====================================================================================================
-# Opens and verifies backups, which may be encrypted, compressed or on a share that hangs. A backup is used only once
-# it is known to be complete and to belong to this cluster.
-#
-# Sets: ARCHIVE_DIR
-# State in plan-recovery/, on disk or in etcd: snapshots
-
-# == archive.sh
-# Reading backups. An archive is a tar file that starts with manifest.json and ends with snapshot.db. A bare etcd
-# snapshot is a backup too, but contains no certificates or configuration.
-
-# Exits unless the given checksum of a backup's etcd snapshot matches the backup's manifest.
-require_snapshot_checksum() {
-  local file="$1" directory="$2" actual="$3"
-  local expected
-  expected=$(jq -r '.files."snapshot.db"' "${directory}/manifest.json") || return
-  if [[ "${actual}" != "${expected}" ]]; then
-    reject_backup "${file}" 'is damaged: the snapshot checksum does not match'
-  fi
-}
-
-# Writes the etcd snapshot of a backup to the path `target`. Call open_backup first, with the same `directory`. A
-# snapshot from an archive is checked against the manifest.
-# Changes for its caller: writes the given target.
-extract_snapshot() {
-  local file="$1" directory="$2" target="$3"
-  local extraction checksum
-  if [[ ! -e "${directory}/decoders" ]]; then # a bare snapshot
-    cp -T --reflink=auto -- "${file}" "${target}"
-  elif is_plain_archive "${directory}"; then # no decoding is needed, so extract and verify in parallel
-    stream_snapshot "${file}" "${directory}" >"${target}" &
-    extraction="$!"
-    verify_archived_snapshot "${file}" "${directory}" || return
-    wait "${extraction}"
-  else
-    stream_snapshot "${file}" "${directory}" >"${target}" || reject_if_truncated "${file}" "${directory}" || return
-    checksum=$(sha256_of_stdin <"${target}") || return
-    require_snapshot_checksum "${file}" "${directory}" "${checksum}"
   fi
 }
 
@@ -1541,6 +1394,62 @@ require_bundled_tool_checksums() {
 
 # ==== 1. Base =========================================================================================================
 
+# == child-scripts.sh
+# Some jobs, such as promotion and row repair, are scripts of their own, which other scripts start as one of their steps.
+
+# Runs another recovery script under this script's lock, and returns its exit status. The child runs in the background,
+# because bash delays signal handlers during a foreground command. The argument `name` is used for the child's PID file,
+# so that parallel children do not share a file.
+# Changes for its caller: starts the given script.
+run_child_script() {
+  local name="$1" script="$2" arguments=("${@:3}")
+  local pid_file="${SHARED_SCRATCH}/child-script.${name}" status=0
+  if ! is_complete_script "${script}"; then die 69 "${script} is missing or incomplete" 'copy the reviewed bundle again'; fi
+  PLAN_LOCK_FD="${LOCK_FD}" bash "${script}" "${arguments[@]}" <&0 &
+  echo "$!" >"${pid_file}"
+  wait "$!" || status=$?
+  rm -f -- "${pid_file}" || abort
+  if ((status == 137)); then die 75 "${script##*/} was killed, and could not finish" 'run this script again'; fi
+  return "${status}"
+}
+
+# Runs another script of this bundle, and exits if it fails. Passes on common options such as --verbose.
+# Changes for its caller: starts the given script.
+run_bundle_script() {
+  local name="${1##*/}" script="${SELF%/*}/$1" arguments=("${@:2}")
+  local given status=0
+  local -a options=()
+  if [[ "${SCRIPT}" == */* ]]; then script="${SELF%/*/*}/$1"; fi
+  given=$(list_given_options --address --moved --incident --verbose --wait-factor)
+  if [[ -n "${given}" ]]; then mapfile -t options <<<"${given}"; fi
+  EXIT_HOOKS+=(stop_child_scripts)
+  run_child_script "${name%.sh}" "${script}" "${arguments[@]}" "${options[@]}" || status=$?
+  # Status 3 is a success: the dry run has passed. On a failure, exit silently, as the child has printed its own error.
+  if ((status != 0 && status != 3)); then exit "$((status == 1 ? 70 : status))"; fi
+}
+
+# Runs check.sh, or a script in rare/, from one of phases 1 to 4. The child shares the phase's temporary directory, so a
+# backup is extracted only once, and the operator enters the backup key only once.
+# Changes for its caller: starts the given script.
+run_script_for_phase() { PLAN_SCRATCH="${SCRATCH}" run_bundle_script "$@"; }
+
+# Has a script in rare/ check a backup or a stack file for check.sh, and exits if that check fails.
+# Trusted: without --apply, a script runs only its preflight checks.
+run_rare_check() {
+  local name="$1" step="$2" arguments=("${@:3}")
+  run_script_for_phase "rare/${name}.sh" --host "${HOST}" --step "${step}" "${arguments[@]}" ${OPTIONS['--allow-upgrade']:+--allow-upgrade} >&3
+}
+
+# Stops the child scripts and waits for them, so that no child makes a change after this script has exited.
+# Trusted: it signals only processes that this script has started.
+stop_child_scripts() {
+  local pid_file pid
+  for pid_file in "${SHARED_SCRATCH}"/child-script.*; do
+    if ! read -r pid <"${pid_file}" || ! kill "${pid}"; then continue; fi
+    wait_for_process "${DEADLINE_FRESH}" "${pid}"
+  done
+}
+
 # == heartbeat.sh
 
 # Kills the process that prints "Still working", and waits for it to exit.
@@ -1582,6 +1491,40 @@ freeze_process_tree() {
   for child in ${children}; do freeze_process_tree "${child}"; done
 }
 
+# ==== 2. Addresses ====================================================================================================
+# A host may come back at a different address from the one in the inventory. The variables that contain addresses are
+# rewritten when a script starts, so all other functions, and the dry run's list of changes, use the current address.
+#
+# Sets: FORMER_ADDRESS_OF, SAVED_ADDRESS_CHANGES
+# State in plan-recovery/, on disk or in etcd: addresses
+
+# == former-addresses.sh
+# Finds etcd members and certificates that still use a host's old IP address after that address has changed.
+
+# Exits unless etcd has stopped at each moved server's old IP address. A machine at the old address could still be
+# running the old cluster. The other checks would miss that machine, because they probe only the new address.
+require_no_etcd_at_old_addresses() {
+  local seconds="${1:-1.3}" # allows for one lost packet
+  local host former url listening fix
+  local -A host_at=()
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    former="${FORMER_ADDRESS_OF["${host}"]}"
+    if ! is_one_of "${host}" "${SERVERS[@]}" || has_interface_with_address "${former}"; then continue; fi
+    url=$(get_url_with_address "${PEER_URL_OF["${host}"]}" "${former}")
+    host_at["${url}"]="${host}"
+  done
+  if ((${#host_at[@]} == 0)); then return 0; fi
+  listening=$(get_listening_endpoints "${seconds}" "${!host_at[@]}")
+  if [[ -n "${listening}" ]]; then
+    host="${host_at["${listening%%$'\n'*}"]}" former="${FORMER_ADDRESS_OF["${host}"]}"
+    fix="power that machine off, then run this script again. Only if that machine is not part of this cluster, leave it on, and run: ip route add unreachable ${former}"
+    if [[ "${host}" == "${HOST}" ]]; then
+      fix="first check that this address belongs to another machine. $(print_nat_advice "${former}"), and leave out --address. Otherwise ${fix}"
+    fi
+    die 78 "etcd is listening at ${former}, the former address of ${host}, which risks split brain" "${fix}"
+  fi
+}
+
 # ==== 6. Quorum =======================================================================================================
 
 # == quorum.sh
@@ -1597,217 +1540,88 @@ require_no_client_host_api_up() {
   fi
 }
 
-# ==== 7. Archives =====================================================================================================
-
-# == version.sh
-# Compares Control Plane versions. A newer release migrates the data in etcd irreversibly, and an older release cannot
-# read the migrated data.
-
-# Checks that a Control Plane's version (`actual`) matches the version that wrote the etcd data (`expected`). An older
-# release is refused, and a newer release needs --allow-upgrade. A development build has no release number, so it only
-# causes a warning.
-require_compatible_version() {
-  local subject="$1" actual="$2" origin="$3" expected="$4"
-  local actual_number expected_number
-  actual_number=$(get_release_number "${actual}")
-  expected_number=$(get_release_number "${expected}")
-  if ((expected_number == 0 || actual_number == expected_number)); then
-    return
-  elif ((actual_number == 0)); then
-    warn "could not verify that ${subject} has Control Plane ${expected}, like ${origin}: its version is ${actual}"
-  elif ((actual_number > expected_number)); then
-    require_allow_upgrade_option "${expected}" \
-      "${subject} has Control Plane ${actual}, but ${origin} has ${expected}: starting it upgrades the data irreversibly"
-  else
-    die 78 "${subject} has Control Plane ${actual}, but ${origin} has the newer ${expected}" \
-      "change the Control Plane version to ${expected}, then run this script again"
-  fi
-}
-
-# Exits with the given problem, or only warns if --allow-upgrade was given. Called if the Control Plane may be newer
-# than the etcd data, which it could then upgrade.
-require_allow_upgrade_option() {
-  local expected="$1" problem="$2"
-  local alternative='To upgrade instead, add --allow-upgrade'
-  if [[ -n "${OPTIONS['--allow-upgrade']:-}" ]]; then
-    warn "${problem}"
-    return
-  fi
-  if is_rehearsing_as_new_machine; then alternative='Take a new backup first, even if the cluster has been upgraded'; fi
-  die 78 "${problem}" "change the Control Plane version to ${expected}, then run this script again. ${alternative}"
-}
-
-# Refuses the image tag "latest" unless --allow-upgrade is given, because such an image may be newer than the Control
-# Plane that wrote the backup.
-require_pinned_version() {
-  local subject="$1" tag="$2"
-  local expected number
-  expected=$(get_backup_metadata .version)
-  number=$(get_release_number "${expected}")
-  if [[ "${tag}" != 'latest' ]] || ((number == 0)); then return 0; fi
-  require_allow_upgrade_option "${expected}" \
-    "${subject} has the latest Control Plane, but the backup has ${expected}: a newer release upgrades the data irreversibly"
-}
-
-# Checks that the Control Plane version `actual` is compatible with the version that the backup has recorded.
-require_version_fits_backup() {
-  local subject="$1" actual="$2"
-  local expected
-  expected=$(get_backup_metadata .version)
-  if [[ -n "${actual}" ]]; then require_compatible_version "${subject}" "${actual}" 'the backup' "${expected}"; fi
-}
-
 # ==== 8. Swarm ========================================================================================================
 
-# == stack-checks.sh
-# Checks that a new Swarm could run this host's Control Plane from a stack file. Phase 1 uses these checks, and so does
-# the rehearsal (the scheduled test restore of a backup).
+# == force-new-cluster.sh
 
-# Exits unless the stack file is valid, and everything that it needs is available: files, mounts and the image.
-require_deployable_stack() {
-  local file="$1"
-  local fix stack services paths path environment
-  fix="save a corrected stack file as ${STACK_PATH}, then run this script again"
-  if is_rehearsing_as_new_machine; then fix="correct ${STACK_PATH}, take a backup, then run this script again"; fi
-  if has_stack_variables "${file}"; then
-    die 78 'the stack file uses environment variables, which this script does not inherit' "${fix}"
+# Refuses to create a Swarm while the old Swarm's files exist. After --force-new-cluster has failed, Docker can report
+# no Swarm although those files are intact. A deliberate "docker swarm leave" would have deleted them.
+require_no_leftover_swarm_state() {
+  local docker_root
+  docker_root=$(get_docker_info .DockerRootDir)
+  if [[ -s "${docker_root}/swarm/docker-state.json" ]]; then
+    die 75 "Docker reports no Swarm, but ${docker_root}/swarm still has the files of a Swarm" \
+      "systemctl restart docker, then run this script again. Only if Docker still reports no Swarm, rename ${docker_root}/swarm. This script then creates a new Swarm"
   fi
-  stack=$(read_stack_file "${file}")
-  services=$(cut -f 1 <<<"${stack}" | sed -n 's,^\(/services/[^/]*\)/.*,\1,p')
-  if [[ -n "${services}" ]] && ! is_listed "/services/${STACK_SERVICE}" "${services}"; then
-    die 78 "the stack file has no service ${STACK_SERVICE}" "${fix}"
-  fi
-
-  paths=$(list_files_needed_by_stack "${stack}")
-  while IFS= read -r path; do
-    if [[ -n "${path}" ]]; then require_file "${path}" 'the stack file'; fi
-  done <<<"${paths}"
-  require_valid_stack_syntax "${file}" "${paths}" "${fix}"
-  require_external_resources_exist "${stack}"
-  require_bind_mounts_exist "${stack}"
-  environment=$(list_stack_environment "${stack}")
-  require_stack_env_matches_inventory "${environment}" "${fix}"
-  require_usable_stack_image "${stack}"
 }
 
-# Exits if Docker rejects the stack file. The check is skipped before Docker 23, which lacks "stack config". It is also
-# skipped while a file that the stack file refers to is missing.
-require_valid_stack_syntax() {
-  local file="$1" paths="$2" fix="$3"
-  local deployed path text error status=0 unknown_flag=125
-  local rejection='yaml|must |not allowed|not match|is required|unsupported|forbidden|invalid|non-string|decoding|interpolat|conflict'
-  while IFS= read -r path; do
-    if [[ -n "${path}" && ! -e "${path}" ]]; then return; fi
-  done <<<"${paths}"
-  deployed=$(get_nearest_existing_directory "${STACK_PATH%/*}")
-  text=$(add_stack_version "${file}")
-  error=$(cd -- "${deployed}" && docker_once stack config --compose-file - <<<"${text}" 2>&1 >/dev/null) || status="$?"
-  report_if_malfunction "^1 .*(${rejection})|^${unknown_flag} " 'docker stack config' "${status}" "${error}"
-  if ((status != 0 && status != unknown_flag)); then die 78 "Docker rejects the stack file: ${error}" "${fix}"; fi
-}
+# ==== 9. Restore ======================================================================================================
 
-# Exits if the stack file uses an external secret, config or network that does not exist. Those objects are stored in
-# the Swarm itself, so a new Swarm lacks them.
-require_external_resources_exist() {
-  local stack="$1"
-  local objects kind name
-  objects=$(list_stack_external_resources "${stack}")
-  while read -r kind name; do
-    if [[ -z "${kind}" ]]; then continue; fi
-    if is_rehearsing_as_new_machine || ! has_swarm_object "${kind}" "${name}"; then
-      die 78 "the stack file uses the external ${kind} ${name}, which a new Swarm does not have" \
-        "define it in the stack file (a secret or config with \"file:\"). During a recovery you can instead run docker swarm init and docker ${kind} create, then this script again"
+# == source.sh
+
+# Exits if etcd is running on another server, because restoring a backup here would then be wrong. That server has newer
+# data than any backup, and may already have been recovered. Only the peer ports are tested, because this machine has no
+# certificates with which to query etcd.
+require_no_other_etcd_running() {
+  local host listening
+  local -a peer_urls=()
+  for host in "${OTHER_SERVERS[@]}"; do peer_urls+=("${PEER_URL_OF["${host}"]}"); done
+  listening=$(get_listening_endpoints 3 "${peer_urls[@]}")
+  for host in "${OTHER_SERVERS[@]}"; do
+    if is_listed "${PEER_URL_OF["${host}"]}" "${listening}"; then
+      die 75 "${DATA_DIR} contains no Control Plane data, but etcd is running on ${host}" \
+        "on ${host}, run bash recover.sh. If that host has already been recovered, run this script again in a minute"
     fi
-  done <<<"${objects}"
+  done
 }
 
-# Checks that the source of each bind mount in the stack file exists here or in the backup. Swarm cannot start a task
-# whose mount source is missing.
-require_bind_mounts_exist() {
-  local stack="$1"
-  local paths path directories
-  paths=$(list_stack_mounts "${stack}")
-  directories=$(get_backup_metadata '.directories[]')
-  while IFS= read -r path; do
-    if [[ -z "${path}" || -S "${path}" || "${DATA_DIR}/" == "${path%/}/"* ]] \
-      || find_file_locally_or_in_backup "${path}" >/dev/null; then
-      continue
-    elif has_archive_files && has_match -xF -- "${path}" <<<"${directories}"; then
-      continue
-    elif [[ -e "${path}" ]]; then
-      warn "a new machine also needs ${path}, which ${SERVICE} mounts and no backup contains"
-    else
-      require_file "${path}" "${SERVICE}"
+require_matching_file_checksum() {
+  local file="$1" expected="$2"
+  local actual fix="copy the right snapshot to ${file}, or name another backup with --from FILE"
+  require_responding_file_system "${file}" "${fix}"
+  if [[ ! -f "${file}" ]]; then die 78 "${file} does not exist" "${fix}"; fi
+  if [[ -z "${expected}" ]]; then return; fi
+  actual=$(sha256sum <"${file}" | cut -d ' ' -f 1)
+  if [[ "${actual}" != "${expected}" ]]; then
+    die 78 "${file} is not the snapshot that the inventory names: its SHA-256 is ${actual}" "${fix}"
+  fi
+}
+
+# Exits unless BACKUP_FILE can be restored here. If SOURCE is `local`, phase 1 restores the backup only if that is newer
+# than this host's data, and compares it with the other servers' data itself.
+require_usable_backup() {
+  local own_revision
+  own_revision=$(get_own_revision)
+  run_rare_check from-backup check-space --from "${BACKUP_FILE}"
+  if [[ "${SOURCE}" == 'backup' ]] || ((BACKUP_REVISION > ${own_revision:-0})); then run_rare_check from-backup check-version; fi
+  if [[ "${SOURCE}" != 'backup' ]]; then return 0; fi
+  require_no_newer_data_elsewhere "${BACKUP_REVISION}"
+  require_backup_voters_fenced
+  if ((${own_revision:-0} > BACKUP_REVISION)); then
+    warn "this host's etcd has newer data (revision ${own_revision}), which will be set aside"
+  fi
+}
+
+# Checks that every voting etcd member in the backup is either in the inventory or named in --fenced. Any other member
+# could still be running, because the inventory may be out of date.
+require_backup_voters_fenced() {
+  local voter
+  for voter in ${BACKUP_VOTERS}; do
+    if ! is_listed "${voter}" "${SERVERS[*]} ${OPTIONS[--fenced]:-}"; then
+      die 78 "${voter} was a voting member when the backup was taken, but is not in this bundle's inventory" \
+        "use a current bundle; or, if ${voter} is off for good, add --fenced ${voter}"
     fi
-  done <<<"${paths}"
-}
-
-require_stack_env_matches_inventory() {
-  local environment="$1" fix="$2"
-  local host_id running changed
-  host_id=$(sed -n 's/^PGEDGE_HOST_ID=//p' <<<"${environment}" | tail -n 1)
-  if [[ "${host_id:-${HOST}}" != "${HOST}" && "${host_id}" != *'{{'* ]]; then # skip a Swarm template
-    die 78 "the stack file sets PGEDGE_HOST_ID=${host_id}; expected ${HOST}" "${fix}"
-  fi
-  require_ports_match_inventory 'the stack file' "${environment}" ''
-
-  # Warn if the stack file's variables differ from those in the backup. Name only the variables, because their values
-  # may be passwords. Ignore PGEDGE_ETCD_MODE, because a recovery sets that variable itself.
-  running=$(get_backup_metadata '.environment[] | select(test("^PGEDGE_(?!ETCD_MODE=)"))')
-  if ! has_archive_files || [[ -z "${running}" ]]; then return; fi
-  changed=$(grep -vxFf /dev/fd/4 4<<<"${environment}" <<<"${running}") || has_exit_status 1 || abort
-  if [[ -n "${changed}" ]]; then
-    changed=$(cut -d = -f 1 <<<"${changed}" | paste -sd ' ')
-    warn "these variables differ between the stack file and the backed-up Control Plane: ${changed}"
-  fi
-}
-
-# Checks that the Control Plane image in the stack file fits the backup's version, and is available here or in a
-# registry.
-require_usable_stack_image() {
-  local stack="$1"
-  local image running tag local_image
-  image=$(get_stack_image "${stack}")
-  if [[ -z "${image}" ]]; then return; fi
-  running=$(get_backup_metadata .image)
-  if [[ "${running}" != *"@${image#*@}" ]]; then # the same digest is the same version
-    tag=$(get_image_tag "${image}")
-    require_pinned_version 'the stack file' "${tag}"
-    require_version_fits_backup 'the stack file' "${tag}"
-    if [[ -n "${running}" && "${running%@*}" != "${image%@*}" && "${running%@*}" != "${image}:latest" ]]; then
-      warn "the stack file has the image ${image}, but the Control Plane was running ${running%@*}"
-    fi
-  fi
-
-  local_image=$(find_local_image "${image}")
-  if { ! is_rehearsing_as_new_machine && [[ -n "${local_image}" ]]; } || is_image_in_registry "${image}"; then
-    return
-  elif [[ -n "${local_image}" ]]; then
-    warn "a new machine also needs the image ${image}, which this host cannot pull from any registry without a login. To keep a copy with your backups, see no-registry.md"
-  elif [[ "${image}" == *@* ]]; then
-    die 69 "the image ${image} is not on this machine, and no registry serves it without a login" \
-      "run docker login and docker pull ${image}. Without a registry, use docker load, which may not restore the digest: name the same version by its tag in the stack file. Then run this script again"
-  else
-    die 69 "the image ${image} is not on this machine, and no registry serves it without a login" \
-      "run docker load -i FILE, or docker login and docker pull ${image}; then run this script again"
-  fi
-}
-
-# == stack.sh
-
-# Exits unless there is a Docker stack file that can be deployed. The argument `reason` says why one is needed.
-require_usable_stack_file() {
-  local reason="$1"
-  locate_stack_file "${STACK_PATH}"
-  if [[ ! -s "${STACK_SOURCE}" ]]; then
-    die 78 "${reason}, and there is no stack file to deploy" "copy it to ${STACK_PATH}, then run this script again"
-  fi
-  require_deployable_stack "${STACK_SOURCE}"
+  done
 }
 
 # #### Read-only #######################################################################################################
 
 # ==== 1. Base =========================================================================================================
+
+# == child-scripts.sh
+
+# Succeeds if a script exists, and has its last line. An empty script cannot notice that itself, and exits with 0.
+is_complete_script() { [[ -f "$1" ]] && has_match -xF 'main "$@"' -- "$1"; }
 
 # == data-directory.sh
 
@@ -2026,17 +1840,6 @@ get_openssl_output() {
   local unreadable='unable to load|could not (read|find|open)|error loading file'
   get_output_allowing_failure "^[12] .*(${unreadable}|verification failed|does not match)" call_openssl "$@"
 }
-
-# Succeeds if a directory's files match the checksums on standard input. Further arguments are passed to sha256sum.
-has_matching_checksums() {
-  is_successful '^1 .*(did not match|properly formatted|no such file|is a directory|no file was verified)' verify_directory_checksums "$@"
-}
-
-# Runs sha256sum --check in a directory. Hides the file names, because a word in a name could look like an error.
-verify_directory_checksums() (
-  local directory="$1"
-  cd -- "${directory}" && sha256sum --check --strict "${@:2}" >/dev/null
-)
 
 # == files.sh
 # Reads the attributes of files, and flushes them to disk, without touching any other file system.
@@ -2389,6 +2192,16 @@ set_option() {
   OPTIONS["${flag}"]="${value}"
 }
 
+# Prints each flag in the arguments that is also on this script's command line, with its value. One word per line.
+list_given_options() {
+  local flag
+  for flag in "$@"; do
+    if [[ -z "${OPTIONS["${flag}"]:-}" ]]; then continue; fi
+    echo "${flag}"
+    if [[ -n "${OPTION_SYNTAX["${flag}"]:-}" ]]; then echo "${OPTIONS["${flag}"]}"; fi
+  done
+}
+
 # Succeeds if this script is a child script: a parent script runs it as a step, under the parent's lock.
 is_step_of_another_script() { [[ -n "${PLAN_LOCK_FD:-}" ]]; }
 
@@ -2517,22 +2330,6 @@ wait_for_killed_processes() {
 
 # == prompts.sh
 
-# Reads a line that the operator types, with the arguments of `read`. Fails at end of input, or after an hour.
-read_typed_line() {
-  local question status=0
-  # Lock a file during the prompt, so that other scripts can tell that this script is waiting for an answer.
-  if [[ -n "${SHARED_SCRATCH:-}" ]]; then
-    exec {question}>"${SHARED_SCRATCH}/question"
-    echo "${BASHPID}" >&"${question}"
-    take_lock 10 "${question}" || return
-  fi
-  notify_heartbeat "question ${BASHPID}"
-  read -rt 3600 "$@" || status=$?
-  notify_heartbeat output
-  if [[ -n "${question:-}" ]]; then exec {question}>&-; fi
-  return "${status}"
-}
-
 # Exits if another script on this machine is waiting at a prompt. The waiting script is not killed automatically,
 # because a silently cut connection looks just like an operator who is still thinking.
 require_no_open_prompt() {
@@ -2546,25 +2343,6 @@ require_no_open_prompt() {
     fi
     exec {question}<&-
   done
-}
-
-is_answer_no() {
-  local typed="$1"
-  is_one_of "${typed,,}" n no
-}
-
-# Prompts for a secret without echoing it, and prints the secret. The secret is the first pasted line that contains the
-# second argument, such as SWMTKN-. Prints nothing if the operator types no.
-ask_for_secret() {
-  local request="$1" marker="$2"
-  local line
-  info "${request}:"
-  while read_typed_line -s line && [[ "${line}" != *"${marker}"* ]] && ! is_answer_no "${line}"; do
-    # A paste may have extra lines, such as a key file's comments or the text before a join command. Skip them quietly.
-    if [[ ! -t 0 || "${line}" == '#'* ]] || read -rt 0; then continue; fi
-    info "The pasted line does not contain ${marker}. Paste it again, or type no to stop:"
-  done
-  if [[ "${line}" == *"${marker}"* ]]; then printf '%s' "${line}"; fi
 }
 
 # == sudo.sh
@@ -2657,6 +2435,12 @@ with_timeout() {
   fi
   if is_die_exit_status "${status}"; then status=63; fi # statuses 64 to 78 are reserved for `die`
   return "${status}"
+}
+
+# Waits up to the given number of seconds for a process to exit. The process need not be a child of this shell.
+wait_for_process() {
+  local seconds="$1" pid="$2"
+  with_timeout "${seconds}" tail --pid "${pid}" --sleep-interval 0.1 --follow /dev/null
 }
 
 # Runs a query and prints its output. Retries once, so that a single timeout on a busy host does not end the script.
@@ -2808,17 +2592,6 @@ require_base_tools() {
 
 # Tests whether a program supports the given options, by running it with them. Fails if it reports a usage error.
 has_support_for_options() { is_successful '^[12] .*(unrecognized|unknown|invalid option|bad arg|usage)' "$@"; }
-
-# Exits unless GNU tar 1.29 or later is installed.
-require_gnu_tar() {
-  local version
-  require_commands tar
-  version=$(get_output_allowing_failure '^[12] .*(unrecognized|unknown|usage)' tar --version)
-  if [[ "${version}" != *'GNU tar'* ]]; then
-    die 69 "GNU tar is required, found: ${version%%$'\n'*}" "install it in one of these directories: ${PATH}"
-  fi
-  require_minimum_version 1.29 tar --version
-}
 
 # Exits if a standard program, such as flock or gzip, is BusyBox's version, which lacks options that the scripts use.
 # This check runs first, because BusyBox's errors would otherwise look like a lock conflict or a damaged file.
@@ -3624,13 +3397,6 @@ get_latest_container() {
   die 75 "could not inspect container ${id}: ${container}" 'run this script again in a minute'
 }
 
-# Succeeds if a Swarm service, network, secret or config exists. Always fails on a worker, or without a Swarm leader.
-has_swarm_object() {
-  local kind="$1" name="$2"
-  is_successful "^1 .*(no such (${kind}|object)| not found|not a swarm manager|does not have a leader)" \
-    retry_once docker_once "${kind}" inspect "${name}"
-}
-
 get_service_names() { docker_retry service ls --format '{{.Name}}'; }
 
 # Prints a value of a service's spec, given as a jq filter, or nothing.
@@ -3697,19 +3463,6 @@ list_tls_files() {
     jq -r '.Config.Env[]?' <<<"${container}" | extract_tls_paths_from_env || return
     if [[ -n "${config}" ]]; then list_tls_files_in_config "${config}"; fi
   } | map_container_paths "${mounts}"
-}
-
-# Prints the version that this host's service runs, or nothing if it has no container.
-get_installed_version() {
-  local image
-  image=$(get_latest_container | jq -r '.Config.Image // empty')
-  if [[ "${image%@*}" == *:* ]]; then get_image_tag "${image}"; fi
-}
-
-# Prints the tag of an image reference.
-get_image_tag() {
-  local name="${1%@*}"
-  if [[ "${name##*/}" == *:* ]]; then echo "${name##*:}"; else echo latest; fi
 }
 
 # == swarm/new-address.sh
@@ -3812,24 +3565,6 @@ require_hostname_constraints_met() {
     die 78 "${SERVICE} is constrained to the host name ${wanted}, but this machine is called ${current}, so it would not start" \
       "run hostnamectl set-hostname ${wanted}; systemctl restart docker. Or, if the Swarm has a leader, keep the name and run: docker service update --detach --constraint-rm ${constraint@Q} --constraint-add node.id==${node} ${SERVICE}; then run this script again"
   done <<<"${constraints}"
-}
-
-# == swarm/registry.sh
-
-# Succeeds if a registry serves an image. The request goes through the Docker daemon, which has the proxy and registry
-# settings that a pull would use.
-is_image_in_registry() {
-  local image="$1" seconds="${2:-30}"
-  http_request "${seconds}" -f -o /dev/null --unix-socket "${DOCKER_SOCKET}" \
-    "http://docker/distribution/${image}/json" && return 0
-  is_http_or_network_error || abort
-  return 1
-}
-
-# Succeeds if an image reference has a tag. A colon before the last slash belongs to the registry's port.
-has_image_tag() {
-  local name="${1%@*}"
-  [[ "${name##*/}" == *:* ]]
 }
 
 # == swarm/repetition.sh
@@ -4484,7 +4219,8 @@ get_quorum_not_lost_advice() {
 # Then probes the given servers, and decides whether quorum is lost. `seconds` is the connection timeout.
 assess_quorum_of_servers() {
   local servers="$1" seconds="${2:-}"
-  require_no_etcd_at_old_addresses "${seconds}"
+  # Rarely: a host has moved
+  if has_any_address_changed; then require_no_etcd_at_old_addresses "${seconds}"; fi
   probe_etcd_servers "${servers}" "${seconds}"
   if is_one_of unknown "${STATE_OF[@]}"; then
     sleep 2 # a server may be starting or stopping right now
@@ -4494,8 +4230,15 @@ assess_quorum_of_servers() {
 }
 
 # ==== 7. Archives =====================================================================================================
+# Opens and verifies backups, which may be encrypted, compressed or on a share that hangs. A backup is used only once
+# it is known to be complete and to belong to this cluster.
+#
+# Sets: ARCHIVE_DIR
+# State in plan-recovery/, on disk or in etcd: snapshots
 
 # == archive.sh
+# Reading backups. An archive is a tar file that starts with manifest.json and ends with snapshot.db. A bare etcd
+# snapshot is a backup too, but contains no certificates or configuration.
 
 # Prints the archives that this host has written, newest first. The order comes from the sequence number at the end of
 # each name, because the clock may have been wrong.
@@ -4554,20 +4297,6 @@ sha256_of_stdin() {
   openssl dgst -sha256 -r | cut -d ' ' -f 1
 }
 
-# Exits because a backup is unusable.
-reject_backup() {
-  local file="$1" problem="$2"
-  die 78 "${file} ${problem}" 'copy the file again, or use another backup'
-}
-
-# Verifies the SHA-256 that etcd appends to a snapshot, because "etcdutl snapshot status" ignores that checksum.
-has_valid_snapshot_checksum() {
-  local file="$1" expected actual
-  expected=$(tail -c 32 -- "${file}" | od -An -v -tx1 | tr -d ' \n') || abort
-  actual=$(head -c -32 -- "${file}" | sha256_of_stdin) || abort
-  [[ "${actual}" == "${expected}" ]]
-}
-
 # Prints etcdutl's report on a snapshot, or etcdutl's error message if the snapshot is damaged. A crash counts as damage
 # too, because a damaged page can make etcd's database library panic or read beyond the end of the file.
 get_snapshot_status() {
@@ -4589,283 +4318,6 @@ get_snapshot_metadata() {
   # The storage version is empty until etcd 3.6 has recorded one, which means the 3.5 format.
   jq -R --argjson size "${size}" --arg ca "${token:7:64}" 'fromjson? | objects | select(has("totalKey"))
     | {revision, keys: .totalKey, storageVersion: ((.version | select(. != "")) // "3.5"), $size, $ca}' <<<"${report}"
-}
-
-# Prints the voting members in a snapshot, by searching the file for their JSON records. The pattern skips learners,
-# whose records have an extra field before the name. A recently removed member may still be found in a free page of the
-# file. At worst, the operator then has to fence one more host.
-get_snapshot_voters() {
-  local file="$1"
-  { grep -azoE '"peerURLs":\[[^]]*\],"name":"[[:alnum:]._-]+"' -- "${file}" || has_exit_status 1; } | tr '\0' '\n' \
-    | sed -n 's/.*"name":"\(.*\)"/\1/p' | sort -u
-}
-
-# Verifies a bare etcd snapshot or a copy of etcd's database file, and describes it in a new manifest.json.
-open_bare_snapshot() {
-  local file="$1" directory="$2" size created facts voters
-  size=$(get_file_size "${file}")
-  created=$(get_modification_time "${file}")
-  # etcd's database file consists of whole pages, and a saved snapshot adds a 32-byte checksum. The checksum is verified
-  # first, because a damaged page can make etcdutl use all the memory that it can get.
-  if ((size % 512 == 32)); then
-    has_valid_snapshot_checksum "${file}" || reject_backup "${file}" 'is damaged: its checksum does not match'
-  elif ((size == 0 || size % 512 != 0)); then
-    reject_backup "${file}" 'is truncated, or is not a backup'
-  fi
-  facts=$(get_snapshot_metadata "${file}")
-  if [[ -z "${facts}" ]]; then reject_backup "${file}" 'is damaged, or is not a backup: etcdutl cannot read it'; fi
-  voters=$(get_snapshot_voters "${file}")
-  jq --argjson created "${created}" --arg voters "${voters}" '. + {$created, host: null, voters: ($voters / "\n")}' \
-    <<<"${facts}" >"${directory}/manifest.json"
-}
-
-# Runs the given tar command. Fails if tar reports a malformed or truncated archive, or a missing file.
-is_tar_archive_readable() {
-  local malformed='not look like a tar archive|skipping to next header|malformed|archive (contains|value|octal|base-256)'
-  is_successful "^2 .*(${malformed}|unexpected eof in archive|not found in archive)" "$@"
-}
-
-# Extracts the manifest, and exits unless it is intact, in a known format and from this cluster.
-unpack_manifest() {
-  local file="$1" archive_head="$2" directory="$3" format cluster
-  if ! is_tar_archive_readable tar -xf - -C "${directory}" --occurrence manifest.json manifest.sha256 \
-    <"${archive_head}" \
-    || ! has_matching_checksums "${directory}" <"${directory}/manifest.sha256"; then
-    reject_backup "${file}" 'is damaged, or is not a backup: it has no valid manifest'
-  fi
-  format=$(jq -r .format "${directory}/manifest.json")
-  if [[ "${format}" != 'backup/1' ]]; then
-    die 78 "${file} has the unknown format ${format}" 'use the bundle that made this backup'
-  fi
-  cluster=$(jq -r .cluster "${directory}/manifest.json")
-  if [[ "${cluster}" != "${CLUSTER}" ]]; then
-    die 78 "${file} is a backup of cluster ${cluster}, not ${CLUSTER}" \
-      "use a backup of ${CLUSTER}, or the bundle of ${cluster}"
-  fi
-}
-
-# Verifies the files in a backup archive against its manifest, and extracts every file except the etcd snapshot.
-open_archive() {
-  local file="$1" directory="$2" checksums names size
-  local archive_head="${directory}/head.tar" manifest="${directory}/manifest.json"
-  require_gnu_tar
-  read_archive_head "${file}" "${directory}"
-  size=$(get_file_size "${file}")
-  if is_plain_archive "${directory}" && ((size % 10240 != 0)); then
-    reject_backup "${file}" 'is truncated: it ends in the middle of a tar record'
-  fi
-  unpack_manifest "${file}" "${archive_head}" "${directory}"
-
-  checksums=$(jq -r '.files | del(."snapshot.db") | to_entries[] | "\(.value)  \(.key)"' "${manifest}")
-  names=$(cut -c 67- <<<"${checksums}")
-  if ! is_tar_archive_readable tar -xf "${archive_head}" -C "${directory}" --occurrence --no-recursion \
-    --verbatim-files-from -T - <<<"${names}" || ! has_matching_checksums "${directory}" <<<"${checksums}"; then
-    reject_backup "${file}" 'is truncated or damaged: its certificates and configuration do not match the manifest'
-  fi
-  rm -- "${archive_head}"
-
-  # Verify the snapshot. To save time, --apply and --skip-snapshot skip this check for a large snapshot. That is safe
-  # with --apply, because extract_snapshot verifies the snapshot later, before anything is stopped.
-  size=$(jq '.size // 0' "${manifest}")
-  if [[ -z "${OPTIONS[--apply]:-}${OPTIONS['--skip-snapshot']:-}" ]] || ((size < 16 * 1024 * 1024)); then
-    verify_archived_snapshot "${file}" "${directory}"
-  fi
-}
-
-# Succeeds if the archive that was opened into `directory` is neither encrypted nor compressed.
-is_plain_archive() {
-  local directory="$1"
-  [[ -z "$(<"${directory}/decoders")" ]]
-}
-
-verify_archived_snapshot() {
-  local file="$1" directory="$2"
-  local checksum
-  checksum=$(stream_snapshot "${file}" "${directory}" 2>/dev/null | sha256_of_stdin) \
-    || reject_if_truncated "${file}" "${directory}" || abort
-  require_snapshot_checksum "${file}" "${directory}" "${checksum}"
-}
-
-# Exits if an extraction has just failed because the archive is damaged. To rule out a full disk, this reads the archive
-# again without writing anything. If the archive is intact, returns the exit status of the failed extraction.
-reject_if_truncated() {
-  local status="$?" file="$1" directory="$2"
-  if ! is_backup_decodable "${file}" "${directory}" \
-    || ! is_tar_archive_readable read_and_discard_snapshot "${file}" "${directory}"; then
-    reject_backup "${file}" 'is truncated or damaged: it cannot be read to the end'
-  fi
-  return "${status}"
-}
-
-# Reads the snapshot in an archive and discards it, to test whether the archive is readable.
-read_and_discard_snapshot() { stream_snapshot "$@" >/dev/null; }
-
-# Verifies a backup of any format, and exits if the backup is unusable. Writes only to the given directory:
-# manifest.json and, for an archive, the certificates and configuration.
-open_backup() {
-  local file="$1" directory="$2" format version ca
-  require_responding_file_system "${file}" 'start the file server, or use another copy of the backup'
-  if [[ -p "${file}" ]]; then die 78 "${file} is a pipe, but a backup is read several times" 'save it as a file'; fi
-  if [[ ! -f "${file}" ]]; then die 78 "backup ${file} not found" 'copy it to this host, or correct the path'; fi
-  mkdir -p -- "${directory}"
-  format=$(get_backup_format "${file}")
-  if [[ "${format}" == 'snapshot' ]]; then
-    open_bare_snapshot "${file}" "${directory}"
-  else
-    open_archive "${file}" "${directory}"
-  fi
-  version=$(jq -r .storageVersion "${directory}/manifest.json")
-  if [[ ! "${version}" =~ ^3\.[56](\.|$) ]]; then
-    die 78 "${file} has etcd storage version ${version}, not 3.6" 'use a backup from etcd 3.5 or 3.6 that has never been opened by a later etcd release'
-  fi
-  ca=$(jq -r .ca "${directory}/manifest.json")
-  if [[ -z "${ca}" ]]; then
-    die 78 "${file} is not a Control Plane backup: it contains no join token" "use a backup of ${CLUSTER}"
-  fi
-}
-
-# == encoding.sh
-# An archive may be encrypted, compressed, or both in either order. The format is detected from the content rather than
-# the file name, because files get renamed in transit.
-
-# Detects a backup's format from its first bytes. Prints `archive`, `snapshot`, or the program that decrypts or
-# decompresses the file.
-get_backup_format() {
-  local file="$1" magic
-  magic=$(head -c 13 -- "${file}" | od -An -v -tx1 | tr -d ' \n') || return
-  case "${magic}" in
-    6d616e69666573742e6a736f6e) echo archive ;;                   # manifest.json
-    6167652d656e6372* | 2d2d2d2d2d424547494e204147) echo 'age' ;; # age-encr, -----BEGIN AG
-    1f8b*) echo 'gzip' ;;
-    28b52ffd*) echo 'zstd' ;;
-    fd377a585a*) echo 'xz' ;;
-    425a68*) echo 'bzip2' ;;
-    *) echo snapshot ;;
-  esac
-}
-
-# Exits unless any key given with --identity is non-empty.
-# Saves that age private key in the in-memory scratch directory, because a key from a pipe can be read only once.
-load_age_private_key() {
-  local identity="${OPTIONS[--identity]:-}"
-  if [[ -z "${identity}" || -e "${SCRATCH}/identity" ]]; then return; fi
-  read_age_private_key "${identity}" >"${SCRATCH}/identity"
-  if [[ ! -s "${SCRATCH}/identity" ]]; then
-    die 64 "--identity ${identity} is empty" 'check the command that prints the key; a pipe can be read only once'
-  fi
-}
-
-read_age_private_key() {
-  local identity="$1"
-  if [[ "${identity}" == '-' && -t 0 ]]; then
-    ask_for_secret 'Paste the age private key' AGE-
-  elif [[ "${identity}" == '-' ]] || [[ -r "${identity}" && ! -d "${identity}" ]]; then
-    cat -- "${identity}"
-  else
-    die 64 "key file ${identity} not found" \
-      'correct the path after --identity. sudo does not pass on <(COMMAND), so pipe the key into --identity - instead'
-  fi
-}
-
-# Exits if the program that decrypts or decompresses a backup is missing, or if age has no private key.
-require_decoder() {
-  local file="$1" decoder="$2"
-  if [[ "${decoder}" == 'age' && -z "${OPTIONS[--identity]:-}" ]]; then
-    exit_to_prompt_for_option "A key is needed: ${file} is encrypted" --identity -
-    die 64 "${file} is encrypted" 'add --identity KEYFILE, the file with the age private key'
-  elif ! type -P "${decoder}" >/dev/null; then
-    die 69 "${decoder} is not installed, and is needed to read ${file}" \
-      "install it, or run \"${decoder} -d\" on another machine and use the resulting file"
-  elif [[ "${decoder}" == 'age' ]]; then
-    load_age_private_key
-  fi
-}
-
-# Decrypts and decompresses standard input by piping it through the given programs, such as age and gzip, in order.
-decode_backup() {
-  local decoder="$1"
-  if (($# > 1)); then
-    decode_backup "${decoder}" | decode_backup "${@:2}"
-  elif [[ "${decoder}" == 'age' ]]; then
-    age --decrypt --identity "${SCRATCH}/identity"
-  else
-    "${decoder}" -dc
-  fi
-}
-
-# Succeeds if the exit status and error of age or a decompressor say something about the backup: it is intact, it is
-# damaged, or the key is wrong. Fails if the program stopped for an unrelated reason, such as a lack of memory.
-is_decoder_result_conclusive() {
-  local status="$1" error="$2"
-  local cut_off='unexpected (end of|eof)|premature end|ends unexpectedly'
-  local damaged='invalid compressed data|corrupt|data integrity error|decoding error|trailing garbage|unknown method'
-  local foreign='not in gzip format|not a bzip2 file|unsupported (format|options)|format not recognized|not supported'
-  local encrypted='age: error: .*(identit|header|nonce|armor|payload|chunk|trailing data|secret key|passphrase)'
-  # Rule out an I/O error first. age's message for it can contain a word such as "header", and would look like damage.
-  if [[ "${error}" == *'read /dev/stdin: '* ]]; then return 1; fi
-  has_valid_answer "^[12] .*(${cut_off}|${damaged}|${foreign}|${encrypted})" "${status}" "${error}"
-}
-
-# Succeeds if a whole backup archive can be decrypted and decompressed. The decoders, such as age and gzip, are added to
-# the pipeline one at a time, to show which one fails. In a full pipeline, one decoder's failure would look like a
-# truncated file to the next decoder.
-is_backup_decodable() {
-  local file="$1" directory="$2"
-  local count error status=0
-  local -a decoders
-  read -ra decoders <"${directory}/decoders"
-  for ((count = 1; count <= ${#decoders[@]}; count++)); do
-    error=$(decode_backup "${decoders[@]:0:count}" <"${file}" 2>&1 >/dev/null) || status=$?
-    is_decoder_result_conclusive "${status}" "${error}" \
-      || report_program_failure "${decoders[count - 1]}" "${status}" "${error}" || abort
-    if ((status != 0)); then return 1; fi
-  done
-}
-
-# Decrypts and decompresses the first 16 MiB of an archive into head.tar in the given directory. That much includes
-# every file except the snapshot. Also lists the programs that it used, such as age and gzip, in the file "decoders".
-read_archive_head() {
-  local file="$1" directory="$2"
-  local format error status size
-  local -a decoders=()
-  head -c 16M -- "${file}" >"${directory}/head.tar"
-  while true; do
-    format=$(get_backup_format "${directory}/head.tar")
-    if [[ "${format}" == 'archive' ]]; then break; fi
-    if [[ "${format}" == 'snapshot' ]] || ((${#decoders[@]} > 3)); then
-      die 78 "${file} is not a backup archive, even after decoding it with ${decoders[*]}" \
-        "if it is a bare etcd snapshot, unpack it with ${decoders[0]} -d and use the resulting file"
-    fi
-    require_decoder "${file}" "${format}"
-    decoders+=("${format}")
-    status=0
-    error=$({ decode_backup "${decoders[@]}" <"${file}" | head -c 16M >"${directory}/head.tar"; } 2>&1) || status=$?
-    size=$(get_file_size "${directory}/head.tar")
-    # After 16 MiB, head closes the pipe, which makes the decoding program fail. So ignore an error at that size.
-    if ((size == 16 * 1024 * 1024 || (status == 0 && size > 0))); then continue; fi
-    is_decoder_result_conclusive "${status}" "${error}" || report_program_failure "${format}" "${status}" "${error}"
-    if [[ "${format}" != 'age' ]] || ((size > 0)); then
-      reject_backup "${file}" "is truncated or damaged: ${error//$'\n'/ }"
-    fi
-    die 78 "cannot decrypt ${file} with ${OPTIONS[--identity]} (${error%%$'\n'*})" \
-      'use a private key that matches before.recipients; if this key already matches, the backup is truncated or damaged'
-  done
-  echo "${decoders[*]}" >"${directory}/decoders"
-}
-
-# Writes the etcd snapshot in a backup archive to standard output. `directory` is where open_backup has unpacked the
-# archive's other files.
-stream_snapshot() {
-  local file="$1" directory="$2"
-  local -a decoders
-  # With --ignore-zeros, tar reads to the very end, so age gets to authenticate all of the file.
-  local -a extract=(tar -xO --blocking-factor 160 --read-full-records --ignore-zeros -f - snapshot.db)
-  read -ra decoders <"${directory}/decoders"
-  if ((${#decoders[@]} > 0)); then
-    decode_backup "${decoders[@]}" <"${file}" | "${extract[@]}"
-  else
-    "${extract[@]}" <"${file}"
-  fi
 }
 
 # == files.sh
@@ -4986,18 +4438,6 @@ require_responding_file_system() {
   if ! is_file_system_responding "${path}"; then die 75 "the file system of ${path} does not respond" "${fix}"; fi
 }
 
-# == version.sh
-
-# Converts a version to MAJOR * 1000 + MINOR, so that releases can be compared. Prints 0 for a development build.
-get_release_number() {
-  local version="$1"
-  if [[ "${version}" =~ ^v?([0-9]+)\.([0-9]+) ]]; then
-    echo "$((10#${BASH_REMATCH[1]} * 1000 + 10#${BASH_REMATCH[2]}))"
-  else
-    echo 0
-  fi
-}
-
 # == summarize-backups.jq
 
 # Prints the revision, creation time and path of each backup. An input line has three fields, separated by tabs:
@@ -5026,16 +4466,17 @@ choose_swarm_action() {
   load_swarm_settings
   node_state=$(get_docker_info .Swarm.LocalNodeState)
   if [[ "${node_state}" == 'inactive' ]]; then
+    # Rarely: this machine has no Swarm or no stack
     require_no_leftover_swarm_state
     SWARM_ACTION='create'
     # Rarely: this machine has no Swarm or no stack
-    require_usable_stack_file 'this machine is not in a Swarm'
+    check_stack_file 'this machine is not in a Swarm'
     report_new_swarm_settings
     return
   elif has_stale_swarm_address; then
     SWARM_ACTION='replace'
     # Rarely: this host has moved
-    require_usable_stack_file 'this machine needs a new Swarm because its address has changed'
+    check_stack_file 'this machine needs a new Swarm because its address has changed'
     report_new_swarm_settings
     return
   fi
@@ -5116,7 +4557,7 @@ require_service_or_stack_file() {
   if has_recorded_step deploying || ! is_listed "${SERVICE}" "${existing}"; then
     SWARM_ACTION='create'
     # Rarely: this machine has no Swarm or no stack
-    require_usable_stack_file "the Swarm has no complete stack with service ${SERVICE}"
+    check_stack_file "the Swarm has no complete stack with service ${SERVICE}"
   fi
 }
 
@@ -5157,36 +4598,6 @@ get_advertise_address() {
 get_source_address() {
   local ip_address="$1"
   ip -o route get "${ip_address}" | sed -n 's/.* src \([^ ]*\).*/\1/p'
-}
-
-# == images.sh
-# Makes sure that container images are available, even without a registry or with pulls disabled. See no-registry.md.
-
-has_image() {
-  local image="$1"
-  is_successful '^1 .*(no such (image|object)|invalid reference)' retry_once docker_once image inspect "${image}"
-}
-
-# Prints the image of this host's latest Control Plane container, or nothing if there is no container. This also works
-# on a Swarm worker.
-probe_control_plane_image() {
-  local id
-  id=$(docker_once ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}") || return
-  if [[ -n "${id}" ]]; then docker_once inspect --format '{{.Config.Image}}' "${id}"; fi
-}
-
-# Prints a reference to a local copy of the given image, or nothing. Looks for the image's tag first. An untagged copy
-# is found by its digest, which comes from the Control Plane's last container or from the backup.
-find_local_image() {
-  local image="$1"
-  local own recorded candidate
-  if has_image "${image}"; then echo "${image}" && return; fi
-  own=$(retry_once probe_control_plane_image)
-  recorded=$(get_backup_metadata .image)
-  for candidate in ${own} ${recorded}; do
-    if ! has_image_tag "${candidate}" || ! is_one_of "${candidate%@*}" "${image}" "${image}:latest"; then continue; fi
-    if has_image "${candidate}"; then echo "${candidate}" && return; fi
-  done
 }
 
 # == settings.sh
@@ -5290,207 +4701,38 @@ report_new_swarm_settings() {
 }
 
 # == stack-checks.sh
+# Checks that a new Swarm could run this host's Control Plane from a stack file. Phase 1 uses these checks, and so does
+# the rehearsal (the scheduled test restore of a backup).
 
 # Exits unless this machine's host name meets the placement constraints of its service, as far as they are known.
 # Docker shows the constraints only while the Swarm has a leader, and checking after --force-new-cluster would prolong
-# the outage. So without a leader, this exits only if it finds both of these signs of a renamed machine:
-#   - The last container had a different host name. (An innocent cause is "hostname:" in the stack file.)
-#   - The stack file requires that former name. (An innocent cause is an outdated stack file.)
+# the outage. So without a leader, the stack file is consulted, but only if the last container had another host name.
 require_unchanged_host_name() {
-  local service former current stack constraints
+  local service former
   if ! is_one_of "${SWARM_ACTION}" keep force; then return 0; fi # a new Swarm pins the service to this node
   if [[ "${SWARM_ACTION}" == 'keep' ]]; then
     service=$(docker_retry service inspect "${SERVICE}")
     require_placement_matches_host "${service}"
     return
   fi
-  former=$(get_latest_container | jq -r '.Config.Hostname // empty')
+  former=$(get_former_host_name)
+  # Rarely: this machine may have been renamed
+  if [[ -n "${former}" ]]; then run_rare_check new-swarm check-host-name; fi
+}
+
+# Prints the host name of the Control Plane's last container, unless that is this machine's name.
+get_former_host_name() {
+  local current
   current=$(get_docker_info .Name)
-  if [[ "${former:-${current}}" == "${current}" ]]; then return 0; fi
-  if [[ ! -s "${STACK_PATH}" ]]; then
-    warn "the container of ${SERVICE} had the host name ${former}, and this machine has ${current}. That is harmless if the stack file sets hostname:. But if the service has the constraint node.hostname==${former}, phase 1 will stop after forcing a new Swarm cluster. You must then change that constraint"
-    return
-  fi
-  stack=$(read_stack_file "${STACK_PATH}")
-  constraints=$(get_stack_values "${stack}" "/services/${STACK_SERVICE}/deploy/placement/constraints")
-  if is_listed "node.hostname==${former}" "${constraints// /}"; then require_hostname_constraints_met "${constraints}"; fi
-}
-
-# == stack-reader.sh
-# Reads stack files with awk, because hosts have no YAML tool and Docker 20.10 has no "stack config". The parser may
-# miss values in unusual YAML. That never blocks a recovery, because only the values that it finds are checked.
-
-# Flattens a stack file into one line per value: a path such as /services/host-1/image, a tab, and the value. All items
-# of a list have the same path. YAML aliases are resolved, and each variable is replaced with its default.
-read_stack_file() {
-  local file="$1"
-  awk '
-    function get_path(   level, path) {
-      for (level = 1; level <= depth; level++) if (keys[level] != "<<") path = path "/" keys[level]
-      return path
-    }
-    function take(size,   token) { token = substr(rest, 1, size); rest = substr(rest, size + 1); return token }
-    function add(path, value, merged_key) { paths[++count] = path; values[count] = value; merged[count] = merged_key }
-    function is_overridden(entry) { return merged[entry] in explicit }
-    function add_alias(anchor,   last, entry, tail, parts) {
-      last = count
-      for (entry = 1; entry <= last; entry++) {
-        if (index(paths[entry] "/", anchor "/") != 1 || is_overridden(entry)) continue
-        tail = substr(paths[entry], length(anchor) + 1)
-        split(tail, parts, "/")
-        add(get_path() tail, values[entry], keys[depth] == "<<" ? get_path() "/" parts[2] : "-")
-      }
-    }
-    function add_key(key) {
-      while (!flow && depth && columns[depth] >= column) depth--
-      keys[++depth] = key; columns[depth] = column; explicit[get_path()]
-    }
-    function take_scalar(   text) {
-      if (match(rest, /^"([^"\\]|\\.)*"/)) { text = take(RLENGTH); gsub(/\\"/, "\"", text) }
-      else if (match(rest, /^\047([^\047]|\047\047)*\047/)) { text = take(RLENGTH); gsub(/\047\047/, "\047", text) }
-      else {
-        match(rest " ", flow ? "[],}]|:[ \t]|[ \t]#| $" : ":[ \t]|[ \t]#| $")
-        text = take(RSTART > 1 ? RSTART - 1 : 1)
-        sub(/[ \t]+$/, "", text)
-        return text
-      }
-      return substr(text, 2, length(text) - 2)
-    }
-    function interpolate(text,   result, found) {
-      while (match(text, /\$\$|\$\{[A-Za-z0-9_]+:?[-+][^}]*\}/)) {
-        found = substr(text, RSTART + 1, RLENGTH - 1)
-        result = result substr(text, 1, RSTART - 1)
-        text = substr(text, RSTART + RLENGTH)
-        if (found == "$") result = result found
-        else if (sub(/^\{[A-Za-z0-9_]+:?-/, "", found)) result = result substr(found, 1, length(found) - 1)
-      }
-      return result text
-    }
-
-    { sub(/\r$/, ""); rest = $0 }
-    /^(---|[ \t]*$)/ || (text_column && match($0, /[^ ]/) > text_column) { next }
-    {
-      text_column = 0
-      while (match(rest, /[^ \t]/)) {
-        take(RSTART - 1)
-        column = length($0) - length(rest) + 1
-        if (rest ~ /^#/) next
-        if (!flow && rest ~ /^[|>]/) { text_column = columns[depth]; next }
-        if (!flow && rest ~ /^-( |$)/) { take(1); while (depth && columns[depth] > column) depth-- }
-        else if (rest ~ /^[[{]/) { take(1); flow_depths[++flow] = depth }
-        else if (flow && rest ~ /^[]},]/) { depth = flow_depths[flow]; if (take(1) != ",") flow-- }
-        else if (match(rest, /^&[^ \t]+/)) anchors[substr(take(RLENGTH), 2)] = get_path()
-        else if (match(rest, /^\*[^] \t,}]+/)) add_alias(anchors[substr(take(RLENGTH), 2)])
-        else {
-          scalar = take_scalar()
-          if (sub(/^ *:/, "", rest)) add_key(scalar); else add(get_path(), interpolate(scalar), "-")
-        }
-      }
-    }
-    END { for (entry = 1; entry <= count; entry++) if (!is_overridden(entry)) print paths[entry] "\t" values[entry] }
-  ' "${file}"
-}
-
-# Succeeds if a stack file uses an environment variable that has no default.
-has_stack_variables() {
-  local file="$1"
-  has_match -E '^([^#$]|[$][$]|[$]\{\w+:?[-+])*[$](\{\w+(\}|:?[?])|[A-Za-z_])' -- "${file}"
-}
-
-# Prints each value of a parsed stack file whose path matches an extended regular expression. A path looks like
-# /services/host-1/image.
-get_stack_values() {
-  local stack="$1" pattern="$2"
-  awk -F '\t' -v pattern="^${pattern}\$" '$1 ~ pattern { print $2 }' <<<"${stack}"
-}
-
-# Prints the image of a service, by default this host's.
-get_stack_image() {
-  local stack="$1" service="${2:-${SERVICE}}"
-  get_stack_values "${stack}" "/services/${service#"${STACK}_"}/image" | tail -n 1
-}
-
-# Converts each path on standard input to an absolute path. Relative paths start at the directory of the deployed stack
-# file.
-resolve_stack_paths() {
-  local path
-  while IFS= read -r path; do
-    if [[ "${path}" != /* ]]; then path="${STACK_PATH%/*}/${path}"; fi
-    realpath --canonicalize-missing --no-symlinks -- "${path}"
-  done
-}
-
-# Prints the env files, secrets and configs that a stack file refers to. "docker stack deploy" needs them all.
-list_files_needed_by_stack() {
-  local stack="$1"
-  get_stack_values "${stack}" '/(services/[^/]+/env_file|(secrets|configs)/[^/]+/file)' | resolve_stack_paths | sort -u
-}
-
-# Prints the paths on the host that this host's service mounts. Named volumes are left out.
-list_stack_mounts() {
-  local stack="$1"
-  {
-    get_stack_values "${stack}" "/services/${STACK_SERVICE}/volumes" | sed -n 's/:.*//p'
-    get_stack_values "${stack}" "/services/${STACK_SERVICE}/volumes/source"
-  } | sed -n '/^[./]/p' | resolve_stack_paths
-}
-
-# Prints KIND NAME for each secret, config and network that a service uses, but that the stack does not create.
-list_stack_external_resources() {
-  local stack="$1"
-  awk -F '\t' '
-    { split($1, key, "/"); object = key[2] " " key[3] }
-    key[2] == "services" { used[key[4] " " $2]; used[key[4] " " key[5]] }
-    key[2] !~ /^(secrets|configs|networks)$/ { next }
-    key[4] == "external" && $2 != "false" { external[object] = key[3] }
-    key[4] == "name" || key[5] == "name" { names[object] = $2 }
-    END {
-      for (object in external) {
-        name = (object in names) ? names[object] : external[object]
-        if (object in used) print substr(object, 1, index(object, " ") - 2), name
-      }
-    }' <<<"${stack}" | sed -E '/^network (host|bridge|none)$/d' | sort
-}
-
-# Prints NAME=VALUE for the variables of this host's service. If a name appears twice, the later value applies.
-list_stack_environment() {
-  local stack="$1"
-  local paths path file
-  paths=$(get_stack_values "${stack}" "/services/${STACK_SERVICE}/env_file" | resolve_stack_paths)
-  while IFS= read -r path; do
-    if [[ -n "${path}" ]] && file=$(find_file_locally_or_in_backup "${path}"); then awk '{ sub(/\r$/, "") } /^[^#]+=/' "${file}"; fi
-  done <<<"${paths}"
-  awk -F '\t' -v path="/services/${STACK_SERVICE}/environment" '
-    $1 == path { print $2 }
-    index($1, path "/") == 1 { print substr($1, length(path) + 2) "=" $2 }' <<<"${stack}"
+  get_latest_container | jq -r --arg current "${current}" '.Config.Hostname | values | select(. != $current)'
 }
 
 # == stack.sh
 
-# Sets STACK_SOURCE to the path of a Docker stack file. Looks on this machine first, then in the backup that is being
-# restored, and then in the local backups, newest first.
-locate_stack_file() {
-  local file="$1"
-  local backups backup
-  for STACK_SOURCE in "${file}" "${SCRATCH}/backup/stack.yaml"; do
-    if [[ -s "${STACK_SOURCE}" ]]; then return; fi
-  done
-  backups=$(list_backup_files)
-  while IFS= read -r backup; do
-    if [[ "${backup}" == *.tar ]] && is_tar_archive_readable tar --list -f "${backup}" --occurrence stack.yaml; then
-      if [[ ! -d "${SCRATCH}/latest" ]]; then open_backup "${backup}" "${SCRATCH}/latest"; fi
-      STACK_SOURCE="${SCRATCH}/latest/stack.yaml"
-      if ! has_archive_files; then use_archive_files "${SCRATCH}/latest"; fi
-      return
-    fi
-  done <<<"${backups}"
-}
-
-# Prints a stack file, and adds a `version` line if there is none, because Docker 20.10 requires one.
-add_stack_version() {
-  local file="$1"
-  cat -- "${file}"
-  if ! has_match -E '^(version| *\{? *"version") *:' -- "${file}"; then printf '\nversion: "3.8"\n'; fi
+# Has rare/new-swarm.sh check the stack file. The argument `reason` says why one is needed.
+check_stack_file() {
+  local reason="$1"
+  run_rare_check new-swarm check-stack --reason "${reason}" ${ARCHIVE_DIR:+--use-backup-files}
 }
 
 # == force-new-cluster-addresses.jq
@@ -5618,13 +4860,15 @@ select_restore_source() {
     warn "${planned_file} is ignored, because its file system does not respond"
   elif [[ -n "${planned_file}" ]] && ! has_earlier_recovery_started_cluster; then
     SOURCE="${planned_source}" BACKUP_FILE="${planned_file}"
+    # Rarely: a backup is restored
     require_matching_file_checksum "${planned_file}" "${planned_sha256}"
   elif ! has_generated_config .; then
+    # Rarely: this host's data cannot be used
     require_no_other_etcd_running
     die_listing_available_backups "${DATA_DIR} contains no Control Plane data"
   fi
   # Rarely: a backup is restored
-  if [[ -n "${BACKUP_FILE}" ]]; then load_backup; fi
+  if [[ -n "${BACKUP_FILE}" ]]; then open_and_load_backup; fi
 }
 
 # Succeeds if an earlier recovery with this bundle has started the Control Plane and was not rolled back. The snapshot
@@ -5638,22 +4882,21 @@ has_earlier_recovery_started_cluster() {
   return 1
 }
 
-# Verifies BACKUP_FILE and sets BACKUP_REVISION and BACKUP_VOTERS. If the backup is an archive of this host, its
+# Has rare/from-backup.sh verify BACKUP_FILE, and extract it into SCRATCH/backup.
+open_and_load_backup() {
+  run_rare_check from-backup open --from "${BACKUP_FILE}" ${OPTIONS[--identity]:+--identity "${OPTIONS[--identity]}"} \
+    ${OPTIONS['--skip-snapshot']:+--skip-snapshot}
+  load_backup
+}
+
+# Sets BACKUP_REVISION and BACKUP_VOTERS from the backup in SCRATCH/backup. If that is an archive of this host, its
 # credentials are used too, because they are certain to match its snapshot.
 load_backup() {
   local directory="${SCRATCH}/backup"
-  local summary backup_host backup_ca own_ca
-  require_etcd_tools 'etcdutl'
-  mkdir -- "${directory}"
-  open_backup "${BACKUP_FILE}" "${directory}"
-  summary=$(jq -r '"\(.revision) \(.ca) \(.host // "")"' "${directory}/manifest.json")
-  read -r BACKUP_REVISION backup_ca backup_host <<<"${summary}"
+  local summary backup_host
+  summary=$(jq -r '"\(.revision) \(.host // "")"' "${directory}/manifest.json")
+  read -r BACKUP_REVISION backup_host <<<"${summary}"
   BACKUP_VOTERS=$(jq -r '.voters[]?' "${directory}/manifest.json")
-
-  if is_certificate certificates/ca.crt; then
-    own_ca=$(get_ca_fingerprint certificates/ca.crt)
-    if [[ "${own_ca}" != "${backup_ca}" ]]; then die_of_backup_ca_mismatch; fi
-  fi
   if [[ "${SOURCE}" == 'backup' && "${backup_host}" == "${HOST}" ]]; then
     CREDENTIALS_DIR="${directory}"
     use_archive_files "${directory}"
@@ -5661,15 +4904,6 @@ load_backup() {
     die 78 "neither this machine nor ${BACKUP_FILE} has ${HOST}'s credentials" \
       "use a backup archive of ${HOST}${backup_host:+, or restore this backup as ${backup_host}}"
   fi
-}
-
-# Exits with the error that the backup and this machine have different CAs. This can happen even with the right backup:
-# installing the Control Plane on a new machine initializes an empty cluster, which has a CA of its own.
-die_of_backup_ca_mismatch() {
-  local stop_command
-  stop_command=$(get_stop_command)
-  die 78 "${BACKUP_FILE} and ${DATA_DIR}/certificates belong to different clusters" \
-    "use a backup of this cluster. The exception is a new machine on which an empty cluster was initialized. In that case, stop that cluster (${stop_command}), and set it aside, as root: mkdir ${DATA_DIR@Q}/initialized && mv ${DATA_DIR@Q}/{etcd,certificates,generated.config.json,initialized}"
 }
 
 # Prints the revision of this host's data, whether or not its etcd is running. Prints nothing if the revision cannot be
@@ -5697,14 +4931,6 @@ die_listing_available_backups() {
   backups=$(list_backups_by_revision)
   file_revision=$(get_intact_database_revision)
   die_offering_backups "${problem}" "${backups}" "${file_revision}"
-}
-
-# Exits unless there is room for the snapshot and the restored data, which can be far larger than a compressed backup.
-require_room_to_restore() {
-  local file_size snapshot_size
-  file_size=$(get_file_size "${BACKUP_FILE}")
-  snapshot_size=$(jq '.size // 0' "${SCRATCH}/backup/manifest.json")
-  require_free_space "${BACKUP_FILE}" "$((snapshot_size > file_size ? 2 * snapshot_size / file_size + 1 : 2))"
 }
 
 # Prints the revision of etcd's database file on this host. Prints nothing if the file is in use or damaged, or belongs
@@ -5934,9 +5160,10 @@ read_nodes_from_etcd_data() (
   free=$(get_free_space "${SCRATCH}") || return
   # Besides the data, etcd reserves 128 MB for its write-ahead log.
   if ((size > 256 * 1024 * 1024 || free < copies * size / 1024 + 160 * 1024)); then return 1; fi
+  # Rarely: a backup is restored
   if [[ "${file}" == "${BACKUP_FILE}" ]]; then
     file="${copy}.db"
-    extract_snapshot "${BACKUP_FILE}" "${SCRATCH}/backup" "${copy}.db" || return
+    run_rare_check from-backup preview --from "${BACKUP_FILE}"
   fi
   trap stop_temporary_etcd EXIT
   IS_SNAPSHOT_VERIFIED='yes' restore_snapshot "${file}" "${copy}" || return
@@ -6018,7 +5245,7 @@ describe_swarm() {
   local docker_root options='' stack=''
   docker_root=$(get_docker_info .DockerRootDir)
   if [[ "${SWARM_ACTION}" == 'force' ]]; then options=$(list_force_new_cluster_options "${docker_root}"); fi
-  if is_one_of "${SWARM_ACTION}" create replace; then stack=$(sha256_of_stdin <"${STACK_SOURCE}"); fi
+  if is_one_of "${SWARM_ACTION}" create replace; then stack=$(<"${SCRATCH}/stack-digest"); fi
   jq_describe_swarm -c --arg action "${SWARM_ACTION}" --arg root "${docker_root}" --arg options "${options}" \
     --arg stack "${stack}" <<<"${SWARM_SETTINGS}"
 }

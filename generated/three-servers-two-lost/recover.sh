@@ -5747,6 +5747,9 @@ jq_list_nodes() {
 # ID MEMBERSHIP DECISION CONFIRMATION, and each line of $scripts is PATH ROLE HOST TARGET WHEN.
 jq_build_state() {
   jq '
+    # For how many seconds the recovery host relies on another host'\''s verification of a database.
+    def report_lifetime: 900;
+
     def words: [scan("[^, \n]+")];
     def lines: [split("\n")[] | select(. != "")];
     def is_in($list): IN($list | words[]);
@@ -5790,8 +5793,9 @@ jq_build_state() {
         databases: {
           held: ($held | words),
           beyond_recovery_host: [[$records.instances[]?] | group_by(.database)[] | select(all(.host != $recovery_host))
-            | {id: .[0].database, hosts: (map(.host) | unique),
-              is_reported: ($records.reports[.[0].database].recovery == $records.recovery)}],
+            | .[0].database as $id
+            | {$id, hosts: (unique_by(.host) | sort_by($records.patroni["\(.scope)/members/\(.id)"] == null) | map(.host)),
+              is_reported: any($records.reports[$id] | values; .recovery == $records.recovery and now - .saved_at <= report_lifetime)}],
           unrestored: ($records.restore | if . then keys else null end),
           # A deleted database gives "maybe", because the operator may still want to restore it from its saved spec.
           lack_instances: (if any($records.removed[$databases[]] | values; has_work) or ($records.restore // {}) != {} then "yes"

@@ -122,4 +122,6 @@ log_end_of_run() {
   changes=$(<"${CHANGE_COUNT_FILE}") errors=$(<"${ERROR_FILE}")
   if [[ -n "${errors}" ]]; then record_event error text="${errors//$'\n'/; }"; fi
   record_event end status="${status}" changes="${#changes}"
+  # A script in rare/ that has only made a check for check.sh has no log on disk.
+  if [[ -n "${PLAN_SCRATCH}" && -n "${EVENT_QUEUE}" ]]; then cat -- "${LOG_FILE}" >>"${PLAN_SCRATCH}/log"; fi
 }

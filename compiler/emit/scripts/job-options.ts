@@ -94,6 +94,11 @@ export const waitFactor = option(
   'multiply every time limit, for a slow disk or network',
 );
 const changes = option('--changes', 'only list the changes that this script can make');
+const identity = option('--identity FILE', 'the age private key for an encrypted backup');
+const skipSnapshot = option(
+  '--skip-snapshot',
+  'do not verify the snapshot in a large backup now; phase 1 verifies it during extraction',
+);
 const step = option('--step NAME', 'the step to take');
 
 /** The options of check.sh, which writes the restore plan. Phase 1 accepts them too, and passes them on to check.sh. */
@@ -106,7 +111,7 @@ const restoreOptions = [
     '--from FILE',
     "restore this backup instead of this host's data, losing every change made since; give the path of etcd/ to force the use of this host's data",
   ),
-  option('--identity FILE', 'the age private key for an encrypted backup'),
+  identity,
   allowUpgrade,
   option(
     '--no-partition',
@@ -142,10 +147,7 @@ export function listOptionsByScript({
       ...restoreOptions,
       option('--json', 'print the restore plan as JSON, and all other output on standard error'),
       option('--skip-forecast', 'do not predict what happens to each database node'),
-      option(
-        '--skip-snapshot',
-        'do not verify the snapshot in a large backup now; phase 1 verifies it during extraction',
-      ),
+      skipSnapshot,
       option('--before JOB', 'for phases 2 to 4: make no plan, but run the guards of this job'),
       host,
     ],
@@ -160,8 +162,24 @@ export function listOptionsByScript({
         'apply exactly this restore plan, which has to be less than an hour old',
       ),
     ],
-    'from-backup': [step, host],
-    'new-swarm': [step, host],
+    'from-backup': [
+      step,
+      option('--from FILE', 'the backup to check'),
+      identity,
+      skipSnapshot,
+      allowUpgrade,
+      host,
+    ],
+    'new-swarm': [
+      step,
+      option('--reason TEXT', 'why a stack file is needed'),
+      option(
+        '--use-backup-files',
+        'take the files that this machine lacks from the backup that is restored',
+      ),
+      allowUpgrade,
+      host,
+    ],
     'new-address': [step, host],
     restore: [changes],
     rewrite: [changes],

@@ -246,9 +246,10 @@ run_child_script() {
 # Runs another script of this bundle, and exits if it fails. Passes on common options such as --verbose.
 # Changes for its caller: starts the given script.
 run_bundle_script() {
-  local name="${1##*/}" script="${SELF%/*/*}/$1" arguments=("${@:2}")
+  local name="${1##*/}" script="${SELF%/*}/$1" arguments=("${@:2}")
   local given status=0
   local -a options=()
+  if [[ "${SCRIPT}" == */* ]]; then script="${SELF%/*/*}/$1"; fi
   given=$(list_given_options --address --moved --incident --verbose --wait-factor)
   if [[ -n "${given}" ]]; then mapfile -t options <<<"${given}"; fi
   EXIT_HOOKS+=(stop_child_scripts)
@@ -266,7 +267,7 @@ run_script_for_phase() { PLAN_SCRATCH="${SCRATCH}" run_bundle_script "$@"; }
 # Trusted: it signals only processes that this script has started.
 stop_child_scripts() {
   local pid_file pid
-  for pid_file in "${SCRATCH}"/child-script.*; do
+  for pid_file in "${SHARED_SCRATCH}"/child-script.*; do
     if ! read -r pid <"${pid_file}" || ! kill "${pid}"; then continue; fi
     wait_for_process "${DEADLINE_FRESH}" "${pid}"
   done
@@ -1673,6 +1674,8 @@ log_end_of_run() {
   changes=$(<"${CHANGE_COUNT_FILE}") errors=$(<"${ERROR_FILE}")
   if [[ -n "${errors}" ]]; then record_event error text="${errors//$'\n'/; }"; fi
   record_event end status="${status}" changes="${#changes}"
+  # A script in rare/ that has only made a check for check.sh has no log on disk.
+  if [[ -n "${PLAN_SCRATCH}" && -n "${EVENT_QUEUE}" ]]; then cat -- "${LOG_FILE}" >>"${PLAN_SCRATCH}/log"; fi
 }
 
 # Reads the command line, sets up the scratch directory and the signal handlers, and locks the data directory.

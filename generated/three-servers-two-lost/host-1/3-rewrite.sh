@@ -47,8 +47,8 @@ awk '/\r$/ { exit } /^main "\$@"$/ { whole = 1 } END { exit !whole }' "$0" || # 
 #       {chown,chmod,chcon} ... etcd  (gives the restored data its owner and permissions)  @set_restored_data_owner:7
 #   ONLY ON RARER PATHS
 #   start_restored_etcd:
-#       etcdctl defrag  [rarely, if etcd had reached its quota]  @clear_alarms:10
-#       etcdctl alarm disarm  [rarely, if etcd had an alarm]  @clear_alarms:17
+#       etcdctl defrag  [rarely, if etcd had reached its quota]  @clear_alarms:11
+#       etcdctl alarm disarm  [rarely, if etcd had an alarm]  @clear_alarms:18
 #   block_unsafe_promotions:  [if a database node has replicas]
 #       etcdctl user grant-role instance-<instance> ...  [rarely, if the node's primary was trusted earlier, and a replica was quarantined as a precaution]  @end_quarantine:4
 #       etcdctl del plan-recovery/quarantine/<instance>  [rarely, if the node's primary was trusted earlier, and a replica was quarantined as a precaution]  @end_quarantine:6
@@ -176,6 +176,7 @@ start_temporary_etcd_on() {
 clear_alarms() {
   local alarms
   alarms=$(etcdctl_timed alarm list)
+  # Rarely: etcd has a CORRUPT alarm
   if [[ "${alarms}" == *CORRUPT* ]]; then require_restored_backup_not_corrupt "${alarms}"; fi
   # Rarely: etcd had reached its quota
   if [[ "${alarms}" == *NOSPACE* ]]; then
@@ -320,9 +321,10 @@ run_child_script() {
 # Runs another script of this bundle, and exits if it fails. Passes on common options such as --verbose.
 # Changes for its caller: starts the given script.
 run_bundle_script() {
-  local name="${1##*/}" script="${SELF%/*/*}/$1" arguments=("${@:2}")
+  local name="${1##*/}" script="${SELF%/*}/$1" arguments=("${@:2}")
   local given status=0
   local -a options=()
+  if [[ "${SCRIPT}" == */* ]]; then script="${SELF%/*/*}/$1"; fi
   given=$(list_given_options --address --moved --incident --verbose --wait-factor)
   if [[ -n "${given}" ]]; then mapfile -t options <<<"${given}"; fi
   EXIT_HOOKS+=(stop_child_scripts)
@@ -347,7 +349,7 @@ run_rare_step() {
 # Trusted: it signals only processes that this script has started.
 stop_child_scripts() {
   local pid_file pid
-  for pid_file in "${SCRATCH}"/child-script.*; do
+  for pid_file in "${SHARED_SCRATCH}"/child-script.*; do
     if ! read -r pid <"${pid_file}" || ! kill "${pid}"; then continue; fi
     wait_for_process "${DEADLINE_FRESH}" "${pid}"
   done
@@ -413,29 +415,6 @@ require_sole_voting_member() {
   if [[ "${voters}" != "${HOST}" ]]; then
     die 78 "the voting members are ${voters:-none}, but ${HOST} should be the only one" \
       "roll back with rollback.sh, then start again with ${PREPARE_SCRIPT}"
-  fi
-}
-
-# ==== 9. Restore ======================================================================================================
-# Chooses the data to recover from, this host's own or a backup, and restores it beside the original. A snapshot of
-# this host's data is taken from a copy, so the original stays as it is.
-#
-# State in $RUN_DIR: source, source-member
-
-# == snapshot.sh
-
-# Exits if the restored backup contains a CORRUPT alarm about the etcd member that it was taken from. Bare snapshots and
-# archives of earlier releases do not name that member, so any CORRUPT alarm in them counts. This check runs as late as
-# phase 3, because only a running etcd can list alarms.
-require_restored_backup_not_corrupt() {
-  local alarms="$1"
-  local source member=''
-  source=$(<"${RUN_DIR}/source")
-  if [[ "${source}" == "${DATA_DIR}/etcd" ]]; then return 0; fi # phase 1 has checked this host's own data
-  if [[ -e "${RUN_DIR}/source-member" ]]; then member=$(<"${RUN_DIR}/source-member"); fi
-  if may_member_be_corrupt "${member}" "${alarms}"; then
-    die 78 "${source} contains a CORRUPT alarm that may be about its own data" \
-      "roll back with rollback.sh, then recover from a server's own data, or from a backup that was taken before the alarm"
   fi
 }
 
@@ -710,6 +689,29 @@ freeze_process_tree() {
   if grep -qsx "${pid}" "${SCRATCH}"/child-script.*; then return 0; fi
   read -r children <"/proc/${pid}/task/${pid}/children"
   for child in ${children}; do freeze_process_tree "${child}"; done
+}
+
+# ==== 9. Restore ======================================================================================================
+# Chooses the data to recover from, this host's own or a backup, and restores it beside the original. A snapshot of
+# this host's data is taken from a copy, so the original stays as it is.
+#
+# State in $RUN_DIR: source, source-member
+
+# == snapshot.sh
+
+# Exits if the restored backup contains a CORRUPT alarm about the etcd member that it was taken from. Bare snapshots and
+# archives of earlier releases do not name that member, so any CORRUPT alarm in them counts. This check runs as late as
+# phase 3, because only a running etcd can list alarms.
+require_restored_backup_not_corrupt() {
+  local alarms="$1"
+  local source member=''
+  source=$(<"${RUN_DIR}/source")
+  if [[ "${source}" == "${DATA_DIR}/etcd" ]]; then return 0; fi # phase 1 has checked this host's own data
+  if [[ -e "${RUN_DIR}/source-member" ]]; then member=$(<"${RUN_DIR}/source-member"); fi
+  if may_member_be_corrupt "${member}" "${alarms}"; then
+    die 78 "${source} contains a CORRUPT alarm that may be about its own data" \
+      "roll back with rollback.sh, then recover from a server's own data, or from a backup that was taken before the alarm"
+  fi
 }
 
 # ==== 12. Promotion ===================================================================================================
@@ -2365,6 +2367,8 @@ log_end_of_run() {
   changes=$(<"${CHANGE_COUNT_FILE}") errors=$(<"${ERROR_FILE}")
   if [[ -n "${errors}" ]]; then record_event error text="${errors//$'\n'/; }"; fi
   record_event end status="${status}" changes="${#changes}"
+  # A script in rare/ that has only made a check for check.sh has no log on disk.
+  if [[ -n "${PLAN_SCRATCH}" && -n "${EVENT_QUEUE}" ]]; then cat -- "${LOG_FILE}" >>"${PLAN_SCRATCH}/log"; fi
 }
 
 # Reads the command line, sets up the scratch directory and the signal handlers, and locks the data directory.

@@ -554,9 +554,10 @@ run_child_script() {
 # Runs another script of this bundle, and exits if it fails. Passes on common options such as --verbose.
 # Changes for its caller: starts the given script.
 run_bundle_script() {
-  local name="${1##*/}" script="${SELF%/*/*}/$1" arguments=("${@:2}")
+  local name="${1##*/}" script="${SELF%/*}/$1" arguments=("${@:2}")
   local given status=0
   local -a options=()
+  if [[ "${SCRIPT}" == */* ]]; then script="${SELF%/*/*}/$1"; fi
   given=$(list_given_options --address --moved --incident --verbose --wait-factor)
   if [[ -n "${given}" ]]; then mapfile -t options <<<"${given}"; fi
   EXIT_HOOKS+=(stop_child_scripts)
@@ -569,7 +570,7 @@ run_bundle_script() {
 # Trusted: it signals only processes that this script has started.
 stop_child_scripts() {
   local pid_file pid
-  for pid_file in "${SCRATCH}"/child-script.*; do
+  for pid_file in "${SHARED_SCRATCH}"/child-script.*; do
     if ! read -r pid <"${pid_file}" || ! kill "${pid}"; then continue; fi
     wait_for_process "${DEADLINE_FRESH}" "${pid}"
   done
@@ -1264,6 +1265,8 @@ jq_assess_database() {
       (.nodes[] | select(.replayed) | "\(.node) may have applied transactions twice"),
       (select(.notes != "" and .notes != .verdict.notes) | "a saved warning says that rows may be missing"),
       (select(.verdict.is_unfinished) | "the last comparison is unfinished");
+    # For how many seconds the recovery host relies on another host'\''s verification of a database.
+    def report_lifetime: 900;
     # Whether an earlier release has approved this difference between the schemas. Those releases stored the
     # lines of the sentence that is built here, instead of JSON, so its wording is a stored format.
     def was_approved_in_words($approved):
@@ -1288,20 +1291,23 @@ jq_assess_database() {
     # Whether the database was already in the state "failed" before the recovery.
     def had_failed: .state == "failed" and (.run.failed_before as $ids | IN(.id; $ids[]));
 
-    # Whether a host of the database has verified it within 15 minutes, and no update, failover or outage has followed.
+    # Whether a host of the database has verified it recently, and no update, failover or outage has followed.
     def has_current_remote_report: .blocker == "elsewhere" and .remote_report != null and .run.purpose == "verdict"
-      and .remote_report.fingerprint == .fingerprint and (.remote_report.age | fabs) <= 900;
+      and .remote_report.fingerprint == .fingerprint and (.remote_report.age | fabs) <= report_lifetime;
 
     # Whether a finding needs only etcd and the API, so that every host can make it.
     def needs_no_query:
       .rule | IN("repair-note", "etcd-members-new", "failover-paused", "no-backup", "host-removed", "host-postponed");
 
-    # Judges a database that this host cannot query, by the findings of a host that can.
-    def remote_rules: select(.blocker == "elsewhere") | first(.nodes[]).hosts[0] as $host
+    # Judges a database that this host cannot query, by the findings of a host that can. Of the database'\''s hosts, it
+    # prefers one on which Patroni runs, because the others may be down.
+    def remote_rules: select(.blocker == "elsewhere")
+      | first((.instances[] | select(.is_registered).host), .nodes[].hosts[]) as $host
       | rule("compare-elsewhere"; "unknown"; .run.compared as $ids | IN(.id; $ids[]);
           "\(.run.host) cannot compare its rows"; "run bash recover.sh --compare \(.id) on \($host)")
-        // rule("elsewhere"; "unknown"; has_current_remote_report | not;
+        // (rule("elsewhere"; "unknown"; has_current_remote_report | not;
           "\(.run.host) has no instance of this database, and so cannot query it"; "run bash recover.sh on \($host)")
+          | .about = [$host])
         // (.remote_report.findings[] | select(needs_no_query | not))
       | .is_final = true;
 
@@ -6803,6 +6809,8 @@ log_end_of_run() {
   changes=$(<"${CHANGE_COUNT_FILE}") errors=$(<"${ERROR_FILE}")
   if [[ -n "${errors}" ]]; then record_event error text="${errors//$'\n'/; }"; fi
   record_event end status="${status}" changes="${#changes}"
+  # A script in rare/ that has only made a check for check.sh has no log on disk.
+  if [[ -n "${PLAN_SCRATCH}" && -n "${EVENT_QUEUE}" ]]; then cat -- "${LOG_FILE}" >>"${PLAN_SCRATCH}/log"; fi
 }
 
 # Reads the command line, sets up the scratch directory and the signal handlers, and locks the data directory.

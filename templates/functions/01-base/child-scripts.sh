@@ -22,9 +22,10 @@ is_complete_script() { [[ -f "$1" ]] && has_match -xF 'main "$@"' -- "$1"; }
 # Runs another script of this bundle, and exits if it fails. Passes on common options such as --verbose.
 # Changes for its caller: starts the given script.
 run_bundle_script() {
-  local name="${1##*/}" script="${SELF%/*/*}/$1" arguments=("${@:2}")
+  local name="${1##*/}" script="${SELF%/*}/$1" arguments=("${@:2}")
   local given status=0
   local -a options=()
+  if [[ "${SCRIPT}" == */* ]]; then script="${SELF%/*/*}/$1"; fi
   given=$(list_given_options --address --moved --incident --verbose --wait-factor)
   if [[ -n "${given}" ]]; then mapfile -t options <<<"${given}"; fi
   EXIT_HOOKS+=(stop_child_scripts)
@@ -45,11 +46,18 @@ run_rare_step() {
   run_script_for_phase "rare/${name}.sh" --host "${HOST}" --step "${step}" ${OPTIONS[--apply]:+--apply} </dev/null >&3
 }
 
+# Has a script in rare/ check a backup or a stack file for check.sh, and exits if that check fails.
+# Trusted: without --apply, a script runs only its preflight checks.
+run_rare_check() {
+  local name="$1" step="$2" arguments=("${@:3}")
+  run_script_for_phase "rare/${name}.sh" --host "${HOST}" --step "${step}" "${arguments[@]}" ${OPTIONS['--allow-upgrade']:+--allow-upgrade} >&3
+}
+
 # Stops the child scripts and waits for them, so that no child makes a change after this script has exited.
 # Trusted: it signals only processes that this script has started.
 stop_child_scripts() {
   local pid_file pid
-  for pid_file in "${SCRATCH}"/child-script.*; do
+  for pid_file in "${SHARED_SCRATCH}"/child-script.*; do
     if ! read -r pid <"${pid_file}" || ! kill "${pid}"; then continue; fi
     wait_for_process "${DEADLINE_FRESH}" "${pid}"
   done

@@ -89,7 +89,8 @@ get_quorum_not_lost_advice() {
 # Then probes the given servers, and decides whether quorum is lost. `seconds` is the connection timeout.
 assess_quorum_of_servers() {
   local servers="$1" seconds="${2:-}"
-  require_no_etcd_at_old_addresses "${seconds}"
+  # Rarely: a host has moved
+  if has_any_address_changed; then require_no_etcd_at_old_addresses "${seconds}"; fi
   probe_etcd_servers "${servers}" "${seconds}"
   if is_one_of unknown "${STATE_OF[@]}"; then
     sleep 2 # a server may be starting or stopping right now

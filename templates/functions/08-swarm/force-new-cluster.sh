@@ -11,16 +11,17 @@ choose_swarm_action() {
   load_swarm_settings
   node_state=$(get_docker_info .Swarm.LocalNodeState)
   if [[ "${node_state}" == 'inactive' ]]; then
+    # Rarely: this machine has no Swarm or no stack
     require_no_leftover_swarm_state
     SWARM_ACTION='create'
     # Rarely: this machine has no Swarm or no stack
-    require_usable_stack_file 'this machine is not in a Swarm'
+    check_stack_file 'this machine is not in a Swarm'
     report_new_swarm_settings
     return
   elif has_stale_swarm_address; then
     SWARM_ACTION='replace'
     # Rarely: this host has moved
-    require_usable_stack_file 'this machine needs a new Swarm because its address has changed'
+    check_stack_file 'this machine needs a new Swarm because its address has changed'
     report_new_swarm_settings
     return
   fi
@@ -225,7 +226,7 @@ require_service_or_stack_file() {
   if has_recorded_step deploying || ! is_listed "${SERVICE}" "${existing}"; then
     SWARM_ACTION='create'
     # Rarely: this machine has no Swarm or no stack
-    require_usable_stack_file "the Swarm has no complete stack with service ${SERVICE}"
+    check_stack_file "the Swarm has no complete stack with service ${SERVICE}"
   fi
 }
 

@@ -133,20 +133,34 @@ require_usable_stack_image() {
 
 # Exits unless this machine's host name meets the placement constraints of its service, as far as they are known.
 # Docker shows the constraints only while the Swarm has a leader, and checking after --force-new-cluster would prolong
-# the outage. So without a leader, this exits only if it finds both of these signs of a renamed machine:
-#   - The last container had a different host name. (An innocent cause is "hostname:" in the stack file.)
-#   - The stack file requires that former name. (An innocent cause is an outdated stack file.)
+# the outage. So without a leader, the stack file is consulted, but only if the last container had another host name.
 require_unchanged_host_name() {
-  local service former current stack constraints
+  local service former
   if ! is_one_of "${SWARM_ACTION}" keep force; then return 0; fi # a new Swarm pins the service to this node
   if [[ "${SWARM_ACTION}" == 'keep' ]]; then
     service=$(docker_retry service inspect "${SERVICE}")
     require_placement_matches_host "${service}"
     return
   fi
-  former=$(get_latest_container | jq -r '.Config.Hostname // empty')
+  former=$(get_former_host_name)
+  # Rarely: this machine may have been renamed
+  if [[ -n "${former}" ]]; then run_rare_check new-swarm check-host-name; fi
+}
+
+# Prints the host name of the Control Plane's last container, unless that is this machine's name.
+get_former_host_name() {
+  local current
   current=$(get_docker_info .Name)
-  if [[ "${former:-${current}}" == "${current}" ]]; then return 0; fi
+  get_latest_container | jq -r --arg current "${current}" '.Config.Hostname | values | select(. != $current)'
+}
+
+# Exits unless the stack file accepts this machine's present host name. Neither sign alone proves that the machine was
+# renamed: "hostname:" in the stack file explains a container with another name, and a constraint may be outdated.
+require_no_constraint_on_former_host_name() {
+  local former current stack constraints
+  load_docker_info
+  former=$(get_former_host_name)
+  current=$(get_docker_info .Name)
   if [[ ! -s "${STACK_PATH}" ]]; then
     warn "the container of ${SERVICE} had the host name ${former}, and this machine has ${current}. That is harmless if the stack file sets hostname:. But if the service has the constraint node.hostname==${former}, phase 1 will stop after forcing a new Swarm cluster. You must then change that constraint"
     return

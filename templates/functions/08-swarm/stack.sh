@@ -1,11 +1,19 @@
-# Exits unless there is a Docker stack file that can be deployed. The argument `reason` says why one is needed.
-require_usable_stack_file() {
+# Has rare/new-swarm.sh check the stack file. The argument `reason` says why one is needed.
+check_stack_file() {
   local reason="$1"
+  run_rare_check new-swarm check-stack --reason "${reason}" ${ARCHIVE_DIR:+--use-backup-files}
+}
+
+# Exits unless there is a Docker stack file that can be deployed. Leaves its digest in SCRATCH/stack-digest, for the
+# restore plan.
+require_usable_stack_file() {
+  if [[ -n "${OPTIONS['--use-backup-files']:-}" ]]; then use_archive_files "${SCRATCH}/backup"; fi
   locate_stack_file "${STACK_PATH}"
   if [[ ! -s "${STACK_SOURCE}" ]]; then
-    die 78 "${reason}, and there is no stack file to deploy" "copy it to ${STACK_PATH}, then run this script again"
+    die 78 "${OPTIONS[--reason]}, and there is no stack file to deploy" "copy it to ${STACK_PATH}, then run this script again"
   fi
   require_deployable_stack "${STACK_SOURCE}"
+  sha256_of_stdin <"${STACK_SOURCE}" >"${SCRATCH}/stack-digest"
 }
 
 # Sets STACK_SOURCE to the path of a Docker stack file. Looks on this machine first, then in the backup that is being

@@ -15,15 +15,6 @@ require_recoverable_host() {
   require_service_matches_inventory "${directory}"
 }
 
-# Exits unless the installed Control Plane is of the release that wrote the backup.
-# Rarely: a backup is restored
-require_installed_version_fits_backup() {
-  local version
-  if [[ ! -e "${SCRATCH}/backup/running.json" ]]; then return 0; fi
-  version=$(get_installed_version)
-  require_version_fits_backup 'this machine' "${version}"
-}
-
 # Exits unless there is etcd data or a backup to restore, the inventory's backup matches any checksum given for it, and
 # --from agrees with any data that phase 2 has already restored.
 # The arguments come from the inventory. Sets BACKUP_FILE and CREDENTIALS_DIR, and sets SOURCE to what is restored:
@@ -47,13 +38,15 @@ select_restore_source() {
     warn "${planned_file} is ignored, because its file system does not respond"
   elif [[ -n "${planned_file}" ]] && ! has_earlier_recovery_started_cluster; then
     SOURCE="${planned_source}" BACKUP_FILE="${planned_file}"
+    # Rarely: a backup is restored
     require_matching_file_checksum "${planned_file}" "${planned_sha256}"
   elif ! has_generated_config .; then
+    # Rarely: this host's data cannot be used
     require_no_other_etcd_running
     die_listing_available_backups "${DATA_DIR} contains no Control Plane data"
   fi
   # Rarely: a backup is restored
-  if [[ -n "${BACKUP_FILE}" ]]; then load_backup; fi
+  if [[ -n "${BACKUP_FILE}" ]]; then open_and_load_backup; fi
 }
 
 # Exits if etcd is running on another server, because restoring a backup here would then be wrong. That server has newer
@@ -116,22 +109,21 @@ require_matching_file_checksum() {
   fi
 }
 
-# Verifies BACKUP_FILE and sets BACKUP_REVISION and BACKUP_VOTERS. If the backup is an archive of this host, its
+# Has rare/from-backup.sh verify BACKUP_FILE, and extract it into SCRATCH/backup.
+open_and_load_backup() {
+  run_rare_check from-backup open --from "${BACKUP_FILE}" ${OPTIONS[--identity]:+--identity "${OPTIONS[--identity]}"} \
+    ${OPTIONS['--skip-snapshot']:+--skip-snapshot}
+  load_backup
+}
+
+# Sets BACKUP_REVISION and BACKUP_VOTERS from the backup in SCRATCH/backup. If that is an archive of this host, its
 # credentials are used too, because they are certain to match its snapshot.
 load_backup() {
   local directory="${SCRATCH}/backup"
-  local summary backup_host backup_ca own_ca
-  require_etcd_tools 'etcdutl'
-  mkdir -- "${directory}"
-  open_backup "${BACKUP_FILE}" "${directory}"
-  summary=$(jq -r '"\(.revision) \(.ca) \(.host // "")"' "${directory}/manifest.json")
-  read -r BACKUP_REVISION backup_ca backup_host <<<"${summary}"
+  local summary backup_host
+  summary=$(jq -r '"\(.revision) \(.host // "")"' "${directory}/manifest.json")
+  read -r BACKUP_REVISION backup_host <<<"${summary}"
   BACKUP_VOTERS=$(jq -r '.voters[]?' "${directory}/manifest.json")
-
-  if is_certificate certificates/ca.crt; then
-    own_ca=$(get_ca_fingerprint certificates/ca.crt)
-    if [[ "${own_ca}" != "${backup_ca}" ]]; then die_of_backup_ca_mismatch; fi
-  fi
   if [[ "${SOURCE}" == 'backup' && "${backup_host}" == "${HOST}" ]]; then
     CREDENTIALS_DIR="${directory}"
     use_archive_files "${directory}"
@@ -141,46 +133,41 @@ load_backup() {
   fi
 }
 
-# Exits with the error that the backup and this machine have different CAs. This can happen even with the right backup:
-# installing the Control Plane on a new machine initializes an empty cluster, which has a CA of its own.
-die_of_backup_ca_mismatch() {
-  local stop_command
-  stop_command=$(get_stop_command)
-  die 78 "${BACKUP_FILE} and ${DATA_DIR}/certificates belong to different clusters" \
-    "use a backup of this cluster. The exception is a new machine on which an empty cluster was initialized. In that case, stop that cluster (${stop_command}), and set it aside, as root: mkdir ${DATA_DIR@Q}/initialized && mv ${DATA_DIR@Q}/{etcd,certificates,generated.config.json,initialized}"
-}
-
 # Exits unless the data to restore is intact, fits on the disk, suits the installed Control Plane release, and is at
 # least as new as that of every server that answers.
 # Without --from, the data must also be at least as new as every local backup.
 # Sets LOCAL_BACKUPS. If this host's etcd is not running, also sets FILE_REVISION, the revision of etcd's database file.
 require_usable_restore_source() {
-  local own_revision
   LOCAL_BACKUPS='' FILE_REVISION=''
   if [[ "${SOURCE}" != 'restored' && "${REVISION_OF["${HOST}"]}" == 'unknown' ]]; then
     FILE_REVISION=$(get_intact_database_revision)
   fi
-  if [[ -n "${BACKUP_FILE}" ]]; then require_room_to_restore; fi
-  if [[ "${SOURCE}" == 'backup' ]]; then
-    require_installed_version_fits_backup
-    require_no_newer_data_elsewhere "${BACKUP_REVISION}"
-    require_backup_voters_fenced
-    own_revision=$(get_own_revision)
-    if ((${own_revision:-0} > BACKUP_REVISION)); then
-      warn "this host's etcd has newer data (revision ${own_revision}), which will be set aside"
-    fi
-  elif [[ "${SOURCE}" == 'local' ]]; then
+  # Rarely: a backup is restored
+  if [[ -n "${BACKUP_FILE}" ]]; then require_usable_backup; fi
+  if [[ "${SOURCE}" == 'local' ]]; then
     require_usable_local_etcd_data
     LOCAL_BACKUPS=$(list_backups_by_revision)
     # If the revision of this host's data is still unknown, the checks for newer data are skipped here. Phase 1 makes
     # them later, before it stops anything.
-    if [[ -n "${BACKUP_FILE}" ]]; then
-      own_revision=$(get_own_revision)
-      if ((BACKUP_REVISION > ${own_revision:-0})); then require_installed_version_fits_backup; fi
-    elif [[ "${REVISION_OF["${HOST}"]}" != 'unknown' ]]; then
+    if [[ -z "${BACKUP_FILE}" && "${REVISION_OF["${HOST}"]}" != 'unknown' ]]; then
       require_no_newer_data_elsewhere "${REVISION_OF["${HOST}"]}"
       if ! is_own_data_requested; then require_no_newer_backup "${REVISION_OF["${HOST}"]}" "${LOCAL_BACKUPS}"; fi
     fi
+  fi
+}
+
+# Exits unless BACKUP_FILE can be restored here. If SOURCE is `local`, phase 1 restores the backup only if that is newer
+# than this host's data, and compares it with the other servers' data itself.
+require_usable_backup() {
+  local own_revision
+  own_revision=$(get_own_revision)
+  run_rare_check from-backup check-space --from "${BACKUP_FILE}"
+  if [[ "${SOURCE}" == 'backup' ]] || ((BACKUP_REVISION > ${own_revision:-0})); then run_rare_check from-backup check-version; fi
+  if [[ "${SOURCE}" != 'backup' ]]; then return 0; fi
+  require_no_newer_data_elsewhere "${BACKUP_REVISION}"
+  require_backup_voters_fenced
+  if ((${own_revision:-0} > BACKUP_REVISION)); then
+    warn "this host's etcd has newer data (revision ${own_revision}), which will be set aside"
   fi
 }
 
@@ -209,14 +196,6 @@ die_listing_available_backups() {
   backups=$(list_backups_by_revision)
   file_revision=$(get_intact_database_revision)
   die_offering_backups "${problem}" "${backups}" "${file_revision}"
-}
-
-# Exits unless there is room for the snapshot and the restored data, which can be far larger than a compressed backup.
-require_room_to_restore() {
-  local file_size snapshot_size
-  file_size=$(get_file_size "${BACKUP_FILE}")
-  snapshot_size=$(jq '.size // 0' "${SCRATCH}/backup/manifest.json")
-  require_free_space "${BACKUP_FILE}" "$((snapshot_size > file_size ? 2 * snapshot_size / file_size + 1 : 2))"
 }
 
 # Checks that every voting etcd member in the backup is either in the inventory or named in --fenced. Any other member

@@ -79,6 +79,7 @@ verify_backup_is_recoverable() {
   LIVE_REVISION=$(get_current_revision)
   SOURCE='backup' CREDENTIALS_DIR=''
   rehearse_as_new_machine
+  require_backup_of_this_cluster
   load_backup
   REHEARSAL_BACKUP_TIME=$(jq -r '.created // empty' "${SCRATCH}/backup/manifest.json")
   if [[ -z "${CREDENTIALS_DIR}" ]]; then fail_rehearsal "is not an archive of ${HOST}"; fi

@@ -135,9 +135,10 @@ read_nodes_from_etcd_data() (
   free=$(get_free_space "${SCRATCH}") || return
   # Besides the data, etcd reserves 128 MB for its write-ahead log.
   if ((size > 256 * 1024 * 1024 || free < copies * size / 1024 + 160 * 1024)); then return 1; fi
+  # Rarely: a backup is restored
   if [[ "${file}" == "${BACKUP_FILE}" ]]; then
     file="${copy}.db"
-    extract_snapshot "${BACKUP_FILE}" "${SCRATCH}/backup" "${copy}.db" || return
+    run_rare_check from-backup preview --from "${BACKUP_FILE}"
   fi
   trap stop_temporary_etcd EXIT
   IS_SNAPSHOT_VERIFIED='yes' restore_snapshot "${file}" "${copy}" || return
