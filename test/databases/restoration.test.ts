@@ -106,6 +106,7 @@ test('restores the node that has backups, and copies the others from it', async 
       restore_config: { source_database_id: 'db1', source_node_name: 'n2', repository },
     },
   ]);
+  expect(extended?.spec.scripts).toEqual({ post_init: ['CREATE ROLE app'] });
   expect(extended?.spec.nodes).toMatchObject([
     { name: 'n2', backup_config: created?.spec.nodes[0]?.backup_config },
     { name: 'n1', source_node: 'n2' },

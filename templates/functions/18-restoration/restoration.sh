@@ -126,6 +126,7 @@ restore_from_repository() {
   if [[ -n "${task}" ]]; then wait_for_restore "${database}" "${task}"; fi
   if [[ -z "${task}" || -n "${RESTORE_FAILURE}" ]]; then try_restore_from_each_repository "${database}" "${task}"; fi
   load_database "${database}"
+  put_back_own_scripts "${database}"
   report_restore_point "${database}"
   report_dropped_repositories "${database}"
   observation=$(gather_host_facts "${REGISTERED_HOSTS}")
@@ -135,6 +136,17 @@ restore_from_repository() {
   plan_adding_hosts_back "${database}" "${observation}"
   show_plan_for_remaining_nodes "${database}"
   add_hosts_back_to_database "${database}"
+}
+
+# Makes the next update replace the restore's post_init script with the scripts that the database's spec had before. They
+# do not run again, because the Control Plane runs scripts only while it creates a database.
+put_back_own_scripts() {
+  local database="$1"
+  local directory="${SHARED_SCRATCH}/databases/${database}"
+  local request
+  request=$(jq -nc 'input | del(.spec.scripts) | .spec += (input.request.spec | {scripts} | map_values(values))' \
+    "${directory}"/{request,order}.json)
+  echo "${request}" >"${directory}/request.json"
 }
 
 # Prints the plan for adding the remaining nodes. The dry run could not show this plan, because it depends on the
