@@ -73,6 +73,13 @@ load ../hazards/replicas
   assert_primary host-1 '0 1'
 }
 
+@test "a restored node is not writable before its restore has opened it" {
+  WORLD_INTACT=yes build_world "${three}"
+  set_state "keys/old/plan-recovery%restore%app" '{"attempt":"rebuilt-1","request":{"spec":{"nodes":[]}}}'
+  recover host-1 --status
+  assert_line --regexp 'app:n1 +down .*its restore to be finished$'
+}
+
 @test "the post-mortem learns of an outage that began before phase 1" {
   with_replica "${three}" host-1 host-2
   in_world write_patroni_configs
