@@ -5715,6 +5715,7 @@ jq_list_nodes() {
         | ($absent - $given_up - ($records.removed[$database].lost_hosts // [])) as $awaited
         | (if $running == [] then "down" else "read-only" end) as $without_primary
         | {node: $scope, primary: $primary.host, replicas: ($running - [$primary] | hosts), awaited_hosts: []} + first(
+          outage("down"; $records.restore[$database].attempt; "its restore to be finished"),
           outage("down"; IN(($scope / ":")[1]; $records.removed[$database].closed[]?); "its copy to be verified"),
           outage("read-only"; $primary and $records.promotions[$scope].read_only[0]; "its promotion to be finished"),
           outage("read-only"; $running == [$primary] and ($keys["\($scope)/config"] | .synchronous_mode and .synchronous_mode_strict);

@@ -124,7 +124,7 @@ load case
   set_state host/host-2/no-slots yes
   allowed "${verify}"
   fails 75 'these databases are not healthy: app' "${verify}"
-  refused 75 'these databases are not healthy: app' "${verify}"
+  fails 75 'these databases are not healthy: app' "${verify}"
   set_state host/host-2/no-slots no
   allowed "${verify}" --apply
   assert_output --partial 'needs a comparison, because a saved warning says that rows may be missing'

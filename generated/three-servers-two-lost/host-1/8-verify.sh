@@ -288,7 +288,7 @@ record_verification_result() {
   # order an interruption would lose the log entry.
   record_event verified
   save_recovery_status_to_etcd "${verdict}"
-  record_step_once "${JOB}"
+  if [[ -d "${RUN_DIR}" ]]; then record_step_once "${JOB}"; fi
   exit_if_decision_is_needed "${verdict}"
 }
 
