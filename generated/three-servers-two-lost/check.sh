@@ -1420,7 +1420,7 @@ run_bundle_script() {
   local given status=0
   local -a options=()
   if [[ "${SCRIPT}" == */* ]]; then script="${SELF%/*/*}/$1"; fi
-  given=$(list_given_options --address --moved --incident --verbose --wait-factor)
+  given=$(list_given_options --address --moved --incident --verbose --wait-factor) || abort
   if [[ -n "${given}" ]]; then mapfile -t options <<<"${given}"; fi
   EXIT_HOOKS+=(stop_child_scripts)
   run_child_script "${name%.sh}" "${script}" "${arguments[@]}" "${options[@]}" || status=$?
@@ -1437,7 +1437,8 @@ run_script_for_phase() { PLAN_SCRATCH="${SCRATCH}" run_bundle_script "$@"; }
 # Trusted: without --apply, a script runs only its preflight checks.
 run_rare_check() {
   local name="$1" step="$2" arguments=("${@:3}")
-  run_script_for_phase "rare/${name}.sh" --host "${HOST}" --step "${step}" "${arguments[@]}" ${OPTIONS['--allow-upgrade']:+--allow-upgrade} >&3
+  if [[ -n "${OPTIONS['--allow-upgrade']:-}" ]]; then arguments+=(--allow-upgrade); fi
+  run_script_for_phase "rare/${name}.sh" --host "${HOST}" --step "${step}" "${arguments[@]}" >&3
 }
 
 # Stops the child scripts and waits for them, so that no child makes a change after this script has exited.
@@ -1446,7 +1447,7 @@ stop_child_scripts() {
   local pid_file pid
   for pid_file in "${SHARED_SCRATCH}"/child-script.*; do
     if ! read -r pid <"${pid_file}" || ! kill "${pid}"; then continue; fi
-    wait_for_process "${DEADLINE_FRESH}" "${pid}"
+    wait_for_process "${DEADLINE_FRESH}" "${pid}" || continue
   done
 }
 
@@ -1593,7 +1594,9 @@ require_usable_backup() {
   local own_revision
   own_revision=$(get_own_revision)
   run_rare_check from-backup check-space --from "${BACKUP_FILE}"
-  if [[ "${SOURCE}" == 'backup' ]] || ((BACKUP_REVISION > ${own_revision:-0})); then run_rare_check from-backup check-version; fi
+  if [[ "${SOURCE}" == 'backup' ]] || ((BACKUP_REVISION > ${own_revision:-0})); then
+    run_rare_check from-backup check-version
+  fi
   if [[ "${SOURCE}" != 'backup' ]]; then return 0; fi
   require_no_newer_data_elsewhere "${BACKUP_REVISION}"
   require_backup_voters_fenced
@@ -5163,7 +5166,7 @@ read_nodes_from_etcd_data() (
   # Rarely: a backup is restored
   if [[ "${file}" == "${BACKUP_FILE}" ]]; then
     file="${copy}.db"
-    run_rare_check from-backup preview --from "${BACKUP_FILE}"
+    run_rare_check from-backup preview --from "${BACKUP_FILE}" || return
   fi
   trap stop_temporary_etcd EXIT
   IS_SNAPSHOT_VERIFIED='yes' restore_snapshot "${file}" "${copy}" || return

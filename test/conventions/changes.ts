@@ -61,10 +61,10 @@ const harmless = [
   /^save_restore_plan: > \$\{OPTIONS\['--save-plan'\]\}$/u, // the file that the operator has asked for
   /^begin_run: mktemp -d \/dev\/shm\//u,
   /^(make_new_plan: mv -- \$\{SCRATCH\}\/\S+ \$\{SCRATCH\}\/|make_and_show_restore_plan: > \$\{plan\}$)/u,
-  /^(load_backup|open_backup|load_databases?|plan_database_restore): mkdir (-p )?-- \$\{directory\}$/u,
+  /^(open_backup|load_databases?|plan_database_restore): mkdir (-p )?-- \$\{directory\}$/u,
   /^(open_archive|unpack_manifest): (tar -xf \S+ -C \$\{directory\} |rm -- \$\{archive_head\}$)/u,
   /^(open_bare_snapshot|write_manifest|read_archive_head|collect_configuration|convert_snapshot_to_archive|load_databases?|plan_\w+|save_placement_of_removed_hosts|compare_surviving_nodes|leave_out_lost_hosts): > (\$\{directory\}\/|manifest)/u,
-  /^(edit_removal_state|send_database_update|write_addition_facts|write_update_request|take_first_backups|start_first_backup|try_restore_from_each_repository|start_database_restore): > \$\{directory\}\/[\w${}]+\.json$/u,
+  /^(edit_removal_state|send_database_update|write_addition_facts|write_update_request|take_first_backups|start_first_backup|try_restore_from_each_repository|start_database_restore|put_back_own_scripts): > \$\{directory\}\/[\w${}]+\.json$/u,
   /^(write_archive_head|collect_stack_file): (>|truncate .*) (\$\{target\}|manifest\.sha256)$/u,
   /^run_tar_on_backup: tar /u, // to standard output; its other uses go through run
   /: > \$\{(samples|response|task|error|database|metadata|request|plan|verdict|pid|client)_file\}$/u,
@@ -81,6 +81,7 @@ const harmless = [
 /** Functions that only a test in the fake world can judge: hesitation.bats shows that a dry run changes nothing. */
 const exempt = new Set([
   'read_nodes_from_etcd_data', // restores and starts a copy below SCRATCH
+  'extract_snapshot_for_preview', // extracts that copy below SCRATCH
   'record_old_cluster_leader', // keeps evidence of a partition, but not in a dry run that the operator has typed
 ]);
 

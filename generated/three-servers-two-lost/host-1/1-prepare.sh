@@ -450,7 +450,7 @@ run_bundle_script() {
   local given status=0
   local -a options=()
   if [[ "${SCRIPT}" == */* ]]; then script="${SELF%/*/*}/$1"; fi
-  given=$(list_given_options --address --moved --incident --verbose --wait-factor)
+  given=$(list_given_options --address --moved --incident --verbose --wait-factor) || abort
   if [[ -n "${given}" ]]; then mapfile -t options <<<"${given}"; fi
   EXIT_HOOKS+=(stop_child_scripts)
   run_child_script "${name%.sh}" "${script}" "${arguments[@]}" "${options[@]}" || status=$?
@@ -476,7 +476,7 @@ stop_child_scripts() {
   local pid_file pid
   for pid_file in "${SHARED_SCRATCH}"/child-script.*; do
     if ! read -r pid <"${pid_file}" || ! kill "${pid}"; then continue; fi
-    wait_for_process "${DEADLINE_FRESH}" "${pid}"
+    wait_for_process "${DEADLINE_FRESH}" "${pid}" || continue
   done
 }
 

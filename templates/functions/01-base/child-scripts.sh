@@ -26,7 +26,7 @@ run_bundle_script() {
   local given status=0
   local -a options=()
   if [[ "${SCRIPT}" == */* ]]; then script="${SELF%/*/*}/$1"; fi
-  given=$(list_given_options --address --moved --incident --verbose --wait-factor)
+  given=$(list_given_options --address --moved --incident --verbose --wait-factor) || abort
   if [[ -n "${given}" ]]; then mapfile -t options <<<"${given}"; fi
   EXIT_HOOKS+=(stop_child_scripts)
   run_child_script "${name%.sh}" "${script}" "${arguments[@]}" "${options[@]}" || status=$?
@@ -50,7 +50,8 @@ run_rare_step() {
 # Trusted: without --apply, a script runs only its preflight checks.
 run_rare_check() {
   local name="$1" step="$2" arguments=("${@:3}")
-  run_script_for_phase "rare/${name}.sh" --host "${HOST}" --step "${step}" "${arguments[@]}" ${OPTIONS['--allow-upgrade']:+--allow-upgrade} >&3
+  if [[ -n "${OPTIONS['--allow-upgrade']:-}" ]]; then arguments+=(--allow-upgrade); fi
+  run_script_for_phase "rare/${name}.sh" --host "${HOST}" --step "${step}" "${arguments[@]}" >&3
 }
 
 # Stops the child scripts and waits for them, so that no child makes a change after this script has exited.
@@ -59,7 +60,7 @@ stop_child_scripts() {
   local pid_file pid
   for pid_file in "${SHARED_SCRATCH}"/child-script.*; do
     if ! read -r pid <"${pid_file}" || ! kill "${pid}"; then continue; fi
-    wait_for_process "${DEADLINE_FRESH}" "${pid}"
+    wait_for_process "${DEADLINE_FRESH}" "${pid}" || continue
   done
 }
 

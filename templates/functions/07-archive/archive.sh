@@ -249,11 +249,11 @@ extract_snapshot() {
   elif is_plain_archive "${directory}"; then # no decoding is needed, so extract and verify in parallel
     stream_snapshot "${file}" "${directory}" >"${target}" &
     extraction="$!"
-    verify_archived_snapshot "${file}" "${directory}" || return
+    verify_archived_snapshot "${file}" "${directory}"
     wait "${extraction}"
   else
     stream_snapshot "${file}" "${directory}" >"${target}" || reject_if_truncated "${file}" "${directory}" || return
-    checksum=$(sha256_of_stdin <"${target}") || return
+    checksum=$(sha256_of_stdin <"${target}")
     require_snapshot_checksum "${file}" "${directory}" "${checksum}"
   fi
 }

@@ -162,7 +162,9 @@ require_usable_backup() {
   local own_revision
   own_revision=$(get_own_revision)
   run_rare_check from-backup check-space --from "${BACKUP_FILE}"
-  if [[ "${SOURCE}" == 'backup' ]] || ((BACKUP_REVISION > ${own_revision:-0})); then run_rare_check from-backup check-version; fi
+  if [[ "${SOURCE}" == 'backup' ]] || ((BACKUP_REVISION > ${own_revision:-0})); then
+    run_rare_check from-backup check-version
+  fi
   if [[ "${SOURCE}" != 'backup' ]]; then return 0; fi
   require_no_newer_data_elsewhere "${BACKUP_REVISION}"
   require_backup_voters_fenced

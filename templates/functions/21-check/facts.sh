@@ -138,7 +138,7 @@ read_nodes_from_etcd_data() (
   # Rarely: a backup is restored
   if [[ "${file}" == "${BACKUP_FILE}" ]]; then
     file="${copy}.db"
-    run_rare_check from-backup preview --from "${BACKUP_FILE}"
+    run_rare_check from-backup preview --from "${BACKUP_FILE}" || return
   fi
   trap stop_temporary_etcd EXIT
   IS_SNAPSHOT_VERIFIED='yes' restore_snapshot "${file}" "${copy}" || return
