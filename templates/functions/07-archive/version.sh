@@ -4,7 +4,9 @@
 # Prints the version of the Control Plane at an API URL.
 get_api_version() {
   local url="$1"
-  api_request 5 -f "${url}/v1/version" | jq -nr 'input.version // "unknown"'
+  local response
+  response=$(api_request 5 -f "${url}/v1/version") || return
+  jq -nr 'input.version // "unknown"' <<<"${response}"
 }
 
 # Converts a version to MAJOR * 1000 + MINOR, so that releases can be compared. Prints 0 for a development build.
