@@ -75,6 +75,15 @@ test('a database that was left behind drops the lost host later, even without a 
   expect(readRecord(cluster).lost_hosts).toBeUndefined();
 });
 
+test('a promotion stops waiting for a node that is dropped, so that it cannot take a new copy for the old one', async () => {
+  const { cluster, remove } = await loseHost2();
+  const key = 'plan-recovery/promotions/db1:n1';
+  cluster.etcd.set(key, JSON.stringify({ is_promoted: true, peers: { n2: {} }, read_only: [] }));
+  expectExit(await remove(), 0);
+  expect(cluster.etcd.has(key)).toBe(false);
+  expect(cluster.commands.join()).toMatch(/pg_drop_replication_slot.*plan_recovery_/su);
+});
+
 test('a removal that has failed after it deleted the lost instance is sent again', {
   tags: ['exhaustive'],
 }, async () => {

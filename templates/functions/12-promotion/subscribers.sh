@@ -43,8 +43,10 @@ resume_subscribers() {
   if ((${#pairs[@]} > 0)); then update_subscription_addresses "${database}"; fi
   for pair in "${pairs[@]}"; do
     read -r scope peer own theirs slots <<<"${pair}"
-    progress='{}'
-    if [[ "${theirs}" != 'removed' ]] && ! progress=$(ask_instance "${database}" "${theirs}" "${name}" "${SQL_PROGRESS}"); then
+    if [[ "${theirs}" == 'removed' ]]; then
+      forget_subscriber "${scope}" "${peer}" "${name}" "${own}"
+      continue
+    elif ! progress=$(ask_instance "${database}" "${theirs}" "${name}" "${SQL_PROGRESS}"); then
       rejections=$(explain_failed_query "${database}" "could not query ${theirs}")
       warn "${rejections}, so ${peer} does not receive the changes of ${scope} yet. A later step tries again"
       continue
@@ -81,6 +83,32 @@ list_resumable_subscribers() {
   printf '%s\n' "${name}" "${plan}"
 }
 
+# Lets the unfinished promotions of a database forget the nodes that have just been dropped. That must happen before such
+# a node is copied again, because the copy would be compared from the position of the old node.
+forget_dropped_subscribers() {
+  local database="$1"
+  local promotions records plan pairs scope peer own theirs
+  promotions=$(read_etcd get --prefix --keys-only "plan-recovery/promotions/${database}:")
+  if [[ -z "${promotions}" ]]; then return 0; fi
+  records=$(read_etcd_database_state)
+  plan=$(list_resumable_subscribers "${database}" "${records}") || die_database_unreadable "${database}"
+  pairs=$(tail -n +5 <<<"${plan}")
+  while read -r scope peer own theirs _; do
+    if [[ "${theirs}" == 'removed' ]]; then forget_subscriber "${scope}" "${peer}" "${plan%%$'\n'*}" "${own}" </dev/null; fi
+  done <<<"${pairs}"
+}
+
+# Ends a promoted node's wait for the subscriber `peer`, which has left the database. `own` is the node's primary.
+forget_subscriber() {
+  local scope="$1" peer="$2" name="$3" own="$4"
+  local sql record
+  sql=$(sql_drop_renamed_slot peer="${peer}")
+  # Irreversible: psql SELECT pg_drop_replication_slot(...) (the copy plan_recovery_<subscriber>, of a node that is dropped)
+  run query_instance "${scope%%:*}" "${own}" "${name}" "${sql}"
+  record=$(get_promotion_progress "${scope}" | jq -c --arg peer "${peer}" 'del(.peers[$peer])')
+  save_promotion_progress "${scope}" "${record}"
+}
+
 # Exits if any of the given nodes (a JSON array) was promoted and has not been compared with the others yet. Until that
 # comparison, its missed commits are unknown. A repair could then mistake a row that never arrived for a deleted row.
 require_promotions_finished() {
@@ -95,8 +123,7 @@ require_promotions_finished() {
 }
 
 # Lets the subscriber `peer` replicate from a promoted node again, by restoring the name of its slot. The argument `own`
-# is the promoted node's primary. The argument `theirs` is the subscriber's primary, or the word `removed` if it has
-# left the database.
+# is the promoted node's primary. The argument `theirs` is the subscriber's primary.
 resume_subscriber() {
   local scope="$1" peer="$2" name="$3" own="$4" theirs="$5" progress="$6" slots="$7"
   local database="${scope%%:*}" sql slot
@@ -159,13 +186,11 @@ record_skipped_commits() {
   local scope="$1" peer="$2" name="$3" own="$4" theirs="$5"
   local database="${scope%%:*}" node="${scope#*:}" record directions losses loss status=0
   record=$(get_promotion_progress "${scope}")
-  if [[ "${theirs}" != 'removed' ]]; then
-    narrate "Checking the replication between ${scope} and ${peer} for skipped commits"
-    directions=$(jq -r --arg peer "${peer}" --arg here "${node},${own}" --arg there "${peer},${theirs}" '.peers[$peer]
-      | "\($here),\($there),\(.sent_until | values)", "\($there),\($here),\(.received_until)"' <<<"${record}")
-    losses=$(query_each_in_parallel "${directions}" find_skipped_commits "${database}" "${name}") || status=$?
-    for loss in ${losses}; do record_missed_commits "${database}" "${loss}"; done
-  fi
+  narrate "Checking the replication between ${scope} and ${peer} for skipped commits"
+  directions=$(jq -r --arg peer "${peer}" --arg here "${node},${own}" --arg there "${peer},${theirs}" '.peers[$peer]
+    | "\($here),\($there),\(.sent_until | values)", "\($there),\($here),\(.received_until)"' <<<"${record}")
+  losses=$(query_each_in_parallel "${directions}" find_skipped_commits "${database}" "${name}") || status=$?
+  for loss in ${losses}; do record_missed_commits "${database}" "${loss}"; done
   if ((status != 0)); then
     warn "could not tell whether ${scope} or ${peer} has missed commits. A later step checks that again"
     return 0

@@ -330,6 +330,8 @@ send_host_removal_update() {
   fix_misnamed_replication_slots "${database}" "${nodes}"
   # When: a dropped node had replicas
   remove_holds_of_dropped_nodes "${database}" "${nodes}"
+  # When: a replica of another node has been promoted
+  forget_dropped_subscribers "${database}"
 }
 
 # Keeps a database update from waiting for the replication slots of the nodes that it drops. Before it deletes anything,
