@@ -213,7 +213,7 @@ test.each([
 
 test('a check is shown by its sentence, and a step says if it cannot be undone', () => {
   expect(sheet).toContain(
-    '- [the operator confirms that each unreachable server is off](s-1/1-prepare.sh#require_fencing) (prepare)',
+    '- [Exits unless the operator confirms that each unreachable server is off.](s-1/1-prepare.sh#require_fencing) (prepare)',
   );
   expect(sheet).toContain(
     '1. If the Swarm has no leader: Force a new Swarm cluster with s-1 as its only manager. **Cannot be undone.**',

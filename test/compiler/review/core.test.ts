@@ -49,9 +49,9 @@ test.each(['before-the-incident', 'systemd'])('the core of %s stays small', asyn
     Number(total.replace(',', '')),
   );
   const [quorum, withPromotion, usual, all] = totals;
-  expect(quorum).toBeLessThanOrEqual(2250);
-  expect(withPromotion).toBeLessThanOrEqual(3450);
-  expect(usual).toBeLessThanOrEqual(5450);
+  expect(quorum).toBeLessThanOrEqual(2100);
+  expect(withPromotion).toBeLessThanOrEqual(3300);
+  expect(usual).toBeLessThanOrEqual(5400);
   const shown = listShownFunctions(audit).map(({ text }) => text);
   expect(new Set(shown).size).toBe(shown.length);
   expect(shown.join('\n').split('\n')).toHaveLength(all ?? 0);
