@@ -380,6 +380,23 @@ promote_replica() {
   assert [ -e "$(data_path host-1 plan-recovery/holds/app:n1)" ]
 }
 
+@test "a new machine cannot start the old one's instance, so the operator promotes without it" {
+  local archive="${BATS_TEST_TMPDIR}/backup.tar"
+  with_replica "${three}" host-1 host-2
+  applied "${three}/before/backup.sh@host-1"
+  cp -- "$(data_path host-1 plan-recovery/snapshots)"/*.tar "${archive}"
+  lose_quorum
+  replace_machine host-1
+  cp -- "${archive}" "${WORLD}/disk/host-1/root/"
+  recovered host-1 'Log in to host-2' "${fenced[@]}" --from /root/backup.tar
+  recover host-2 --yes --swarm-token-file /root/manager-token
+  recover host-3 --yes --swarm-token-file /root/manager-token
+  recover host-1 --yes
+  assert_line --partial 'Only if that data is lost for good, promote without it: bash recover.sh --promote app'
+  recovered host-1 'The recovery is finished' --promote app
+  assert_equal "$(get_rows host-1)" "$(get_rows host-2)"
+}
+
 # bats test_tags=exhaustive
 @test "after a rollback on a new machine, a server of the old cluster starts the stopped instances" {
   local rows archive="${BATS_TEST_TMPDIR}/backup.tar"

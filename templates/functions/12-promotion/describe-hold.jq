@@ -52,6 +52,10 @@ elif .outcome == "starting" then
     "  \(.missing | describe_loss)")
 elif .answered == [] and all(.missing[]; .host == $host) then
   "WARNING: \(.scope) has no data on \($host). If its disk is only unmounted, mount it and run bash recover.sh again"
+elif all(.missing[]; .host == $host) then
+  "WARNING: \(.scope) stays read-only, because \(.missing | names) has no data there, and may have had newer commits",
+  "  If its disk is only unmounted or detached, mount it and run bash recover.sh again",
+  "  Only if that data is lost for good, promote without it: bash recover.sh --promote \(.database)"
 else
   if .missing[1] then
     "WARNING: \(.scope) stays read-only until \(.missing | names) are back, because they may have newer commits",

@@ -73,7 +73,7 @@ require_no_promotion_hold() {
     '. as $keys | [$request[0].spec.nodes[].name | select($keys["\(.)/leader"] == "plan-recovery-hold")] | join(", ")')
   if [[ -n "${held}" ]]; then
     die 75 "database ${database} has no primary on ${held}, because promotions are held" \
-      'run recover.sh again, and follow its warning about the held node'
+      'give that node a primary first. The warning of recover.sh about the node says how, and so does no-primary.md'
   fi
 }
 

@@ -19,6 +19,7 @@ export function listDrawnRules(incident: Incident, loss: Loss): readonly Rule[] 
     attendToSilentHosts(incident, loss),
     restartSilentClient(incident),
     startStoppedInstance(incident),
+    promoteWithoutLostDisk(loss),
     moveToFresherServer,
     restoreOrDelete,
     openUnreachableNode,
@@ -91,6 +92,16 @@ function restartSilentClient({ cluster, attempt, type }: Incident): Rule {
     const { output: there } = await attempt(host, 'bash recover.sh --yes');
     if (!there.includes('Done: ')) await type(host, `systemctl restart ${unit}`);
     return [step];
+  };
+}
+
+/** Only the operator knows that the instance of a new machine will not get its old disk back. */
+function promoteWithoutLostDisk({ fates }: Loss): Rule {
+  return ({ step, output }) => {
+    const advice = /lost for good, promote without it: bash recover\.sh --promote (\S+)/u;
+    const database = advice.exec(output)?.[1];
+    if (database === undefined || fates[step.host] !== 'replaced') return undefined;
+    return step.options.includes(database) ? undefined : [addOptions(step, '--promote', database)];
   };
 }
 
