@@ -388,13 +388,12 @@ promote_replica() {
   lose_quorum
   replace_machine host-1
   cp -- "${archive}" "${WORLD}/disk/host-1/root/"
-  recovered host-1 'Log in to host-2' "${fenced[@]}" --from /root/backup.tar
+  recovered host-1 'Log in to host-3' "${fenced[@]}" --from /root/backup.tar
   recover host-2 --yes --swarm-token-file /root/manager-token
-  recover host-3 --yes --swarm-token-file /root/manager-token
-  recover host-1 --yes
+  fails 75 'these nodes still have no primary: app:n1' "${three}/databases/promote.sh@host-1"
   assert_line --partial 'Only if that data is lost for good, promote without it: bash recover.sh --promote app'
-  recovered host-1 'The recovery is finished' --promote app
-  assert_equal "$(get_rows host-1)" "$(get_rows host-2)"
+  applied "${three}/databases/promote.sh@host-1" --promote app
+  assert_primary host-2 '0 1'
 }
 
 # bats test_tags=exhaustive

@@ -19,7 +19,7 @@ require_reachable_repository() {
   if [[ -z "${unreachable}" ]] || ((${#places[@]} < count)); then return 0; fi
   printf -v unreachable ' or %s' "${places[@]#* }"
   die 69 "${HOST} cannot reach the backups of database ${database} at ${unreachable# or }" \
-    'mount that directory or correct the network, then run this script again'
+    "mount that directory or correct the network, then run this script again. Only if ${database} has no backups, replace --restore-database with --delete-database"
 }
 
 # Prints the number and location of each backup repository that this host cannot reach. Tests a repository only if all

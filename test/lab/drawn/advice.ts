@@ -21,6 +21,7 @@ export function listDrawnRules(incident: Incident, loss: Loss): readonly Rule[] 
     startStoppedInstance(incident),
     promoteWithoutLostDisk(loss),
     moveToFresherServer,
+    deleteWithoutBackups,
     restoreOrDelete,
     openUnreachableNode,
     unlockRepository(incident, loss),
@@ -129,6 +130,20 @@ const restoreOrDelete: Rule = ({ step, output }) => {
   const options = /Otherwise add((?: --(?:restore|delete)-database \S+)+)/u.exec(output)?.[1];
   if (options === undefined || formatStep(step).includes(options)) return undefined;
   return [addOptions(step, ...options.trim().split(' '))];
+};
+
+/** The owner knows that the repository on which an update has failed has never held a backup. */
+const deleteWithoutBackups: Rule = ({ step, output }) => {
+  const error = new RegExp(
+    `cannot reach the backups of database (\\S+) at \\S+/${lockedFolder}\n.*--delete-database`,
+    'u',
+  );
+  const database = error.exec(output)?.[1];
+  if (database === undefined) return undefined;
+  const options = step.options
+    .join(' ')
+    .replace(`--restore-database ${database}`, `--delete-database ${database}`);
+  return [{ ...step, options: options.split(' ') }];
 };
 
 const openUnreachableNode: Rule = ({ step, output }) => {
