@@ -382,17 +382,19 @@ promote_replica() {
 
 @test "a new machine cannot start the old one's instance, so the operator promotes without it" {
   local archive="${BATS_TEST_TMPDIR}/backup.tar"
-  with_replica "${three}" host-1 host-2
-  applied "${three}/before/backup.sh@host-1"
+  compile_variant three-on-systemd "${three}" '.orchestrator = "systemd" | del(.swarm)'
+  with_replica three-on-systemd host-1 host-2
+  applied "${bundle}/before/backup.sh@host-1"
   cp -- "$(data_path host-1 plan-recovery/snapshots)"/*.tar "${archive}"
   lose_quorum
   replace_machine host-1
   cp -- "${archive}" "${WORLD}/disk/host-1/root/"
-  recovered host-1 'Log in to host-3' "${fenced[@]}" --from /root/backup.tar
-  recover host-2 --yes --swarm-token-file /root/manager-token
-  fails 75 'these nodes still have no primary: app:n1' "${three}/databases/promote.sh@host-1"
+  recovered host-1 'Log in to host-' "${fenced[@]}" --from /root/backup.tar
+  switch_on host-2
+  recover host-2 --yes
+  fails 75 'these nodes still have no primary: app:n1' "${bundle}/databases/promote.sh@host-1"
   assert_line --partial 'Only if that data is lost for good, promote without it: bash recover.sh --promote app'
-  applied "${three}/databases/promote.sh@host-1" --promote app
+  applied "${bundle}/databases/promote.sh@host-1" --promote app
   assert_primary host-2 '0 1'
 }
 
