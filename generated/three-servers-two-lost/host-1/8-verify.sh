@@ -1387,7 +1387,8 @@ jq_assess_database() {
     # Checks that a primary accepts writes, has finished copying its tables, and archives its WAL.
     def primary_rules($db):
       rule("read-only"; "broken"; .state.is_read_only; "\(.node) refuses writes"; "run the interrupted command again, or "
-        + run_on(.node; "ALTER SYSTEM RESET default_transaction_read_only; SELECT pg_reload_conf();")) + {is_final: true},
+        + run_on(.node; "ALTER SYSTEM RESET default_transaction_read_only; ALTER SYSTEM RESET spock.readonly; SELECT pg_reload_conf();"))
+        + {is_final: true},
       rule("copying"; "broken"; .spock.syncing[0];
         "\(.node) has not finished copying \(.spock.syncing | join(", "))"; "check its Postgres log"),
       (select($db.nodes[.node].has_backups) | first(
@@ -5206,6 +5207,7 @@ describe_how_to_restart_instance() {
 IFS= read -rd '' SQL_CONFIGURE_SESSION <<'SQL' || true
     SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
     SET ROLE NONE;
+    SET spock.readonly = off;
     SET search_path = pg_catalog, pg_temp;
     DO $$ BEGIN
       PERFORM set_config(name, value, false) FROM pg_settings JOIN (VALUES
@@ -5510,7 +5512,8 @@ IFS= read -rd '' SQL_INSTANCE_STATE <<'SQL' || true
       'replicas', ARRAY(SELECT application_name FROM pg_stat_replication WHERE state = 'streaming'),
       'slots', (SELECT count(*) FROM pg_replication_slots WHERE slot_type = 'logical'),
       'is_read_only', EXISTS (SELECT FROM pg_file_settings
-        WHERE (name, setting) = ('default_transaction_read_only', 'on') AND sourcefile LIKE '%/postgresql.auto.conf'),
+        WHERE (name, setting) IN (('default_transaction_read_only', 'on'), ('spock.readonly', 'all'))
+          AND sourcefile LIKE '%/postgresql.auto.conf'),
       'awaited_standbys', (SELECT names FROM current_setting('synchronous_standby_names') AS names, pg_settings
         WHERE names <> '' AND name = 'synchronous_commit' AND NOT pg_is_in_recovery()
           AND (reset_val NOT IN ('off', 'local') OR EXISTS (SELECT FROM pg_stat_activity WHERE wait_event = 'SyncRep'))

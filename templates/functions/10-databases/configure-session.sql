@@ -4,6 +4,7 @@
 -- lost. Application commits and row repairs still wait for the standby.
 SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
 SET ROLE NONE;
+SET spock.readonly = off;
 SET search_path = pg_catalog, pg_temp;
 DO $$ BEGIN
   PERFORM set_config(name, value, false) FROM pg_settings JOIN (VALUES

@@ -43,7 +43,8 @@ SELECT jsonb_build_object(
   'replicas', ARRAY(SELECT application_name FROM pg_stat_replication WHERE state = 'streaming'),
   'slots', (SELECT count(*) FROM pg_replication_slots WHERE slot_type = 'logical'),
   'is_read_only', EXISTS (SELECT FROM pg_file_settings
-    WHERE (name, setting) = ('default_transaction_read_only', 'on') AND sourcefile LIKE '%/postgresql.auto.conf'),
+    WHERE (name, setting) IN (('default_transaction_read_only', 'on'), ('spock.readonly', 'all'))
+      AND sourcefile LIKE '%/postgresql.auto.conf'),
   'awaited_standbys', (SELECT names FROM current_setting('synchronous_standby_names') AS names, pg_settings
     WHERE names <> '' AND name = 'synchronous_commit' AND NOT pg_is_in_recovery()
       AND (reset_val NOT IN ('off', 'local') OR EXISTS (SELECT FROM pg_stat_activity WHERE wait_event = 'SyncRep'))

@@ -87,15 +87,15 @@ save_promotion_progress() {
   fi
 }
 
-# Turns default_transaction_read_only on or off. The reload is sent as a separate query, because Postgres rejects ALTER
-# SYSTEM in a query with several statements.
+# Makes an instance refuse writes (`on`), or accept them again (`off`). Spock is paused first and resumed last, so that it
+# never applies a commit in a read-only transaction. Each statement is a separate query, as ALTER SYSTEM requires.
 set_read_only() {
   local database="$1" instance="$2" value="$3"
-  local sql
-  if [[ "${value}" == 'on' ]]; then sql="${SQL_REFUSE_WRITES}"; else sql="${SQL_ACCEPT_WRITES}"; fi
-  # Change: psql ALTER SYSTEM ... default_transaction_read_only (on, until the new primary is prepared)
+  local -a statements=("${SQL_ACCEPT_WRITES}" "${SQL_RESUME_SPOCK}")
+  if [[ "${value}" == 'on' ]]; then statements=("${SQL_PAUSE_SPOCK}" "${SQL_REFUSE_WRITES}"); fi
+  # Change: psql ALTER SYSTEM ... {default_transaction_read_only,spock.readonly} (set, until the new primary is prepared)
   # Change: psql SELECT pg_reload_conf()
-  run query_instance "${database}" "${instance}" postgres '\set ON_ERROR_STOP on' "${sql}" "${SQL_RELOAD_SETTINGS}" </dev/null
+  run query_instance "${database}" "${instance}" postgres '\set ON_ERROR_STOP on' "${statements[@]}" "${SQL_RELOAD_SETTINGS}" </dev/null
 }
 
 # Waits for a promotion, and then prepares the new primary for writes. Creates any missing Spock slots. If the new

@@ -374,3 +374,24 @@ test('a replica is refused while a process that ignores SIGTERM holds one of its
   expectExit(refusal, 0, /does not exit.*refused/su);
   expectExit(await call('promote', park), 0);
 });
+
+test('a node that refuses writes discards nothing that another node sends it', async () => {
+  const { replicate, sql, call, waitUntil } = await startNodes('n1', 'n2');
+  await replicate('n1', 'CREATE TABLE t (id int PRIMARY KEY)');
+  // Like Spock's own log of resolved conflicts, this trigger fails in a read-only transaction.
+  sql(
+    'n1',
+    `SET spock.enable_ddl_replication = off; CREATE SEQUENCE seen;
+    CREATE FUNCTION count_row() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN PERFORM nextval('public.seen'); RETURN NEW; END $$;
+    CREATE TRIGGER counts BEFORE INSERT ON t FOR EACH ROW EXECUTE FUNCTION count_row();
+    ALTER TABLE t ENABLE REPLICA TRIGGER counts`,
+  );
+  expectExit(await call('promote', `set_read_only db1 ${idOf('n1')} on`), 0);
+  await sleep(1500);
+  sql('n2', 'INSERT INTO t VALUES (1)');
+  await sleep(1500);
+  expect(sql('n1', 'SELECT count(*) FROM spock.exception_log')).toBe('0');
+  expect(sql('n1', "SELECT current_setting('spock.readonly', true)")).toBe('all');
+  expectExit(await call('promote', `set_read_only db1 ${idOf('n1')} off`), 0);
+  if (hasSpock) await waitUntil('n1', 'SELECT count(*) FROM t', '1');
+});

@@ -67,7 +67,7 @@ answer_query() {
     *"'has_slot'"*) print_peers ;;
     *get_lsn_from_commit_ts*) printf '%s\n' "${LSN}" ;;
     *plan_recovery_* | *pg_replication_origin_advance* | *setval*) ;;
-    *default_transaction_read_only* | *pg_reload_conf*) ;;
+    *default_transaction_read_only* | *spock.readonly* | *pg_reload_conf*) ;;
     *has_own_commits*) echo false ;;
     *'min(c.timestamp)'* | *commit_clock*) echo '"0"' ;;
     *spock.sync_event*) printf '%s\n' "${LSN}" ;;

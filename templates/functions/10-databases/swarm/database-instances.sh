@@ -76,7 +76,7 @@ dump_instance() {
   fi
   # Change: docker exec ... pg_dump ... (of the node that is rebuilt, to $RUN_DIR)
   with_timeout 86400 'docker' exec "${container}" env "PGDATABASE=${database_name}" \
-    pg_dump -wFc -d "${connection}" >"${file}"
+    pg_dump -wFc -d "${connection} options=-cspock.readonly=off" >"${file}"
 }
 
 # Prints each of the given instances that is running but has no DNS name in the database's network. Swarm can fail to

@@ -44,7 +44,8 @@ dump_instance() {
   local program
   program=$(find_newest_pg_dump) || return
   # Change: pg_dump ... (of the node that is rebuilt, to $RUN_DIR)
-  run_postgres_client 86400 "${database}" "${instance}" "${database_name}" "${program:-pg_dump}" -wFc >"${file}"
+  PGOPTIONS='-c spock.readonly=off' \
+    run_postgres_client 86400 "${database}" "${instance}" "${database_name}" "${program:-pg_dump}" -wFc >"${file}"
 }
 
 # Prints the path of the newest pg_dump on this host, because pg_dump refuses to dump a newer Postgres server. The
