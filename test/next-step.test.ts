@@ -105,7 +105,12 @@ function observe({ world: { fates, situation, isUnattended }, host, options }: V
       decision: isNamed || (fate === 'given up' && hasLogin) ? 'replace' : null,
       is_removal_confirmed: isNamed,
       is_cleared: fate === 'cleared',
-      ...{ runs_old_cluster: false, lacks_timers: false, has_quarantine: false },
+      ...{
+        runs_old_cluster: false,
+        needs_restart: false,
+        lacks_timers: false,
+        has_quarantine: false,
+      },
     };
   });
   return {

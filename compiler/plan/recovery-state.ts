@@ -19,6 +19,9 @@ const host = z.strictObject({
   is_removal_confirmed: flag.describe('An option of this run, or the inventory, gives it up.'),
   runs_old_cluster: flag,
   is_cleared: flag.describe('It is a removed client host, whose new machine is ready to join.'),
+  needs_restart: flag.describe(
+    'It is a client host on systemd that has kept running through the restore.',
+  ),
   lacks_timers: flag.describe('It is a new server, without the backups that the old one had.'),
   has_quarantine: flag,
 });

@@ -2113,7 +2113,7 @@ read_etcd_state_under_key_root() {
   local requests response values value
   printf -v requests 'get --prefix %s\n' "${prefixes[@]/#\//${root}/}" /patroni/ \
     plan-recovery/{accepted,cleared,holds,losses,promotions,quarantine,removed}/ \
-    plan-recovery/{repairs,reports,restore,retired,schemas,set-up,timelines,verdicts,warnings}/
+    plan-recovery/{repairs,reports,restore,retired,schemas,set-up,stale-clients,timelines,verdicts,warnings}/
   response=$(printf '\n%s\n\n' "${requests}"$'get plan-recovery\nget plan-recovery/incident\n' | etcdctl_timed txn -w json) || return
   values=$(grep -o '"H4sI[^"]*' <<<"${response}") || has_exit_status 1 || return # gzip's signature in base64
   for value in ${values//\"/}; do
@@ -2344,6 +2344,7 @@ jq_print_next_step() {
         def is_pending: .role as $role | is_phase or ($hosts[.target]
           | if $role == "remove" then (is_removed | not) and (.decision != null or is_replacement or (is_member | not))
             elif $role | IN(entry_role) then $state.run.has_applied and (is_member | not) # it is down until it is started
+            elif $role == "client-restart" then .needs_restart or (is_member | not)
             elif $role == "client-clear" then is_member or .is_cleared | not
             elif $role == "re-add" then $state.databases.lack_instances == "yes"
             elif $role == "clients" then is_unverified
@@ -5187,7 +5188,7 @@ jq_decode_records() {
       instances: [below("\($root)/instances/")[] | {id: .instance_id, host: .host_id, database: .database_id,
         scope: "\(.database_id):\(.node_name)", created_at}]}
       + ([("accepted baselines cleared holds losses promotions quarantine removed repairs reports restore retired",
-          "schemas set-up timelines verdicts warnings" | . / " ")[]
+          "schemas set-up stale-clients timelines verdicts warnings" | . / " ")[]
         as $folder | {($folder): below("plan-recovery/\($folder)/")}] | add)
     # Keep a quarantine only if the `created_at` saved with it matches the instance'\''s. An instance that was
     # removed and added again has the same id, but must not inherit the old quarantine.
@@ -5763,6 +5764,7 @@ jq_build_state() {
         is_removal_confirmed: ($confirmation == "yes"),
         runs_old_cluster: ($id | is_in($old_cluster)),
         is_cleared: ($id | is_in($cleared)),
+        needs_restart: ($records["stale-clients"][$id] | . != null and . == $records.recovery),
         lacks_timers: ($id | is_in($without_timers)),
         has_quarantine: IN($id; $records.quarantine[]?.host)}
       | if .membership == "removed" and $records.retired[$id] then .membership = "retired" else . end)) as $all_hosts
@@ -5953,6 +5955,7 @@ jq_describe_progress() {
         def is_pending: .role as $role | is_phase or ($hosts[.target]
           | if $role == "remove" then (is_removed | not) and (.decision != null or is_replacement or (is_member | not))
             elif $role | IN(entry_role) then $state.run.has_applied and (is_member | not) # it is down until it is started
+            elif $role == "client-restart" then .needs_restart or (is_member | not)
             elif $role == "client-clear" then is_member or .is_cleared | not
             elif $role == "re-add" then $state.databases.lack_instances == "yes"
             elif $role == "clients" then is_unverified
@@ -6080,6 +6083,7 @@ jq_forecast_recovery() {
         def is_pending: .role as $role | is_phase or ($hosts[.target]
           | if $role == "remove" then (is_removed | not) and (.decision != null or is_replacement or (is_member | not))
             elif $role | IN(entry_role) then $state.run.has_applied and (is_member | not) # it is down until it is started
+            elif $role == "client-restart" then .needs_restart or (is_member | not)
             elif $role == "client-clear" then is_member or .is_cleared | not
             elif $role == "re-add" then $state.databases.lack_instances == "yes"
             elif $role == "clients" then is_unverified

@@ -95,6 +95,15 @@ with_config() {
 }
 
 # bats test_tags=exhaustive
+@test "systemd: a client host that has kept running is restarted, even if it reports as healthy" {
+  world_after "${start}"
+  recovered host-2 'Log in to host-3'
+  set_control_plane host-4 serving
+  recovered host-3 'Log in to host-4'
+  recovered host-4 'Log in to host-1'
+  recovered host-1 'The recovery is finished'
+}
+
 @test "systemd: a client host is restarted once, and only after phase 4" {
   world_before "${start}"
   refused 75 'does not answer' "${restart}"

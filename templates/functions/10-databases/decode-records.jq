@@ -11,7 +11,7 @@
   instances: [below("\($root)/instances/")[] | {id: .instance_id, host: .host_id, database: .database_id,
     scope: "\(.database_id):\(.node_name)", created_at}]}
   + ([("accepted baselines cleared holds losses promotions quarantine removed repairs reports restore retired",
-      "schemas set-up timelines verdicts warnings" | . / " ")[]
+      "schemas set-up stale-clients timelines verdicts warnings" | . / " ")[]
     as $folder | {($folder): below("plan-recovery/\($folder)/")}] | add)
 # Keep a quarantine only if the `created_at` saved with it matches the instance's. An instance that was
 # removed and added again has the same id, but must not inherit the old quarantine.

@@ -54,6 +54,7 @@ def assess_scripts:
     def is_pending: .role as $role | is_phase or ($hosts[.target]
       | if $role == "remove" then (is_removed | not) and (.decision != null or is_replacement or (is_member | not))
         elif $role | IN(entry_role) then $state.run.has_applied and (is_member | not) # it is down until it is started
+        elif $role == "client-restart" then .needs_restart or (is_member | not)
         elif $role == "client-clear" then is_member or .is_cleared | not
         elif $role == "re-add" then $state.databases.lack_instances == "yes"
         elif $role == "clients" then is_unverified

@@ -15,6 +15,7 @@ input as $records | input as $nodes | [$records.instances[]?.database] as $datab
     is_removal_confirmed: ($confirmation == "yes"),
     runs_old_cluster: ($id | is_in($old_cluster)),
     is_cleared: ($id | is_in($cleared)),
+    needs_restart: ($records["stale-clients"][$id] | . != null and . == $records.recovery),
     lacks_timers: ($id | is_in($without_timers)),
     has_quarantine: IN($id; $records.quarantine[]?.host)}
   | if .membership == "removed" and $records.retired[$id] then .membership = "retired" else . end)) as $all_hosts
