@@ -33,7 +33,7 @@ etcd_has() {
   case "$1" in
     quarantine) RECORDS="${RECORDS%\}},\"quarantine\":[{\"host\":\"$2\"}]}" ;;
     instance) RECORDS="${RECORDS/\"database\"/\"host\":\"$2\",\"database\"}" ;;
-    report) RECORDS="${RECORDS%\}},\"reports\":{\"app\":{\"recovery\":\"id\"}}}" ;;
+    report) RECORDS="${RECORDS%\}},\"reports\":{\"app\":{\"recovery\":\"id\",\"saved_at\":${2:-$(date +%s)}}}}" ;;
     instances-to-add) RECORDS="${RECORDS%\}},\"removed\":{\"app\":{\"copied\":[\"n1\"]}}}" ;;
     *) RECORDS="${RECORDS%\}},\"$1\":{\"$2\":\"yes\"}}" ;;
   esac
@@ -203,6 +203,7 @@ host-2 | clients | ${verified} ${status}                                | finish
 host-1 | clients | ${checked} ${status}                                 | hand-over databases/verify-databases
 host-1 | clients | ${checked} ${status} OPTIONS[--skip-verification]=app | run host-1/8-verify
 host-1 | clients | etcd_has report; ${checked} ${status}                | run host-1/8-verify
+host-1 | clients | etcd_has report 0; ${checked} ${status}              | hand-over databases/verify-databases
 host-2 | clients | etcd_has report; ${checked} ${status}                | hand-over host-1/7-start-clients
 ROWS
 }

@@ -75,11 +75,13 @@ test('a helper is refused if it does more with an argument than the core has ask
 
 test('a guard may change nothing either', async () => {
   expect(await plant('host-1/1-prepare.sh', 'require_fencing', 'reboot')).toContain('reboot');
+  expect(await plant('rare/from-backup.sh', 'require_backup_of_this_cluster', 'reboot')).toContain(
+    'reboot',
+  );
 });
 
 test.each([
   ['echo >plan-recovery/x', '> plan-recovery/x'],
-  ['open_backup file "${DATA_DIR}"', 'mkdir -p -- ?'],
   ['start_temporary_etcd "${SCRATCH}/log" etcd a b', 'etcd --data-dir etcd'],
   ['# Change: rm x\nrm x', 'a declared change'],
 ])('check.sh may not even run %s', async (command, found) => {

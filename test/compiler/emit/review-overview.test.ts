@@ -60,7 +60,11 @@ const rules: readonly Rule[] = [
   [/^psql .*pg_terminate_backend/u, 'data', /sessions/u],
   [/^psql .*(replication_slot|pg_replication_origin_advance)/u, 'data', /slots/u],
   [/^psql .*setval/u, 'data', /sequence/u],
-  [/^psql .*(default_transaction_read_only|spock\.readonly|pg_reload_conf)/u, 'data', /pause writes/u],
+  [
+    /^psql .*(default_transaction_read_only|spock\.readonly|pg_reload_conf)/u,
+    'data',
+    /pause writes/u,
+  ],
   [/^psql UPDATE spock\./u, 'data', /Spock's catalogs/u],
   [/^psql COPY .* pg_service\.conf/u, 'hosts', /configuration|database instances/u],
   // These leave every row as it is.
