@@ -33,7 +33,7 @@ etcd_has() {
   case "$1" in
     quarantine) RECORDS="${RECORDS%\}},\"quarantine\":[{\"host\":\"$2\"}]}" ;;
     instance) RECORDS="${RECORDS/\"database\"/\"host\":\"$2\",\"database\"}" ;;
-    report) RECORDS="${RECORDS%\}},\"reports\":{\"app\":{\"recovery\":\"id\",\"saved_at\":${2:-$(date +%s)}}}}" ;;
+    report) RECORDS="${RECORDS%\}},\"reports\":{\"app\":{\"recovery\":\"id\",\"saved_at\":${2:-$(jq -n now)}}}}" ;;
     instances-to-add) RECORDS="${RECORDS%\}},\"removed\":{\"app\":{\"copied\":[\"n1\"]}}}" ;;
     *) RECORDS="${RECORDS%\}},\"$1\":{\"$2\":\"yes\"}}" ;;
   esac
