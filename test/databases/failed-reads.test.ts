@@ -55,7 +55,7 @@ test('a snapshot whose check is killed is not called damaged', async () => {
   const { call } = await startHost();
   const open = (fault: string, size = 544) =>
     call(
-      'check',
+      'from-backup',
       `head -c ${size} /dev/zero >"$SCRATCH/backup.db"; ${fault}; open_bare_snapshot "$SCRATCH/backup.db" "$SCRATCH"`,
     );
   // A damaged page can make etcdutl run out of memory, so the checksum has to decide first.
@@ -72,7 +72,7 @@ test.for(['cat', 'gzip'])(
     const { call } = await startHost();
     const open = (fault: string) =>
       call(
-        'check',
+        'from-backup',
         `cd "$SCRATCH"; mkdir opened; seq 100000 >snapshot.db; echo key >ca.key
       jq -Rn --arg cluster "$CLUSTER" '{format: "backup/1", $cluster, files: [inputs / "  " | {(last): first}] | add}' \\
         < <(sha256sum snapshot.db ca.key) >manifest.json
@@ -104,7 +104,7 @@ test.for([
 ] as const)('etcdutl exits with %i and says "%s"', async ([status, words, expected, message]) => {
   const { call } = await startHost();
   const result = await call(
-    'check',
+    'from-backup',
     `head -c 4096 /dev/zero >"$SCRATCH/backup.db"; ${fail('timeout', status, words)}
     open_bare_snapshot "$SCRATCH/backup.db" "$SCRATCH"`,
   );
@@ -162,13 +162,13 @@ test.for([
 ] as const)('a file whose header gives age the error "%s" is %s', async ([error, answer]) => {
   const { call } = await startHost();
   const outcome = `is_decoder_result_conclusive 1 'age: error: failed to read header: ${error}'`;
-  expectExit(await call('check', `${outcome} && echo damaged || echo unread`), 0, answer);
+  expectExit(await call('from-backup', `${outcome} && echo damaged || echo unread`), 0, answer);
 });
 
 test('a damaged file is found whatever its name says', async () => {
   const { call } = await startHost();
   const result = await call(
-    'check',
+    'from-backup',
     `cd "$SCRATCH"; echo a >'permission denied'; sha256sum 'permission denied' >sums; echo b >'permission denied'
     has_matching_checksums . sums || echo damaged`,
   );
