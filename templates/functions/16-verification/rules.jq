@@ -127,7 +127,8 @@ def node_rules($db): .name as $node | [$db.instances[] | select(.node == $node)]
 # Checks that a primary accepts writes, has finished copying its tables, and archives its WAL.
 def primary_rules($db):
   rule("read-only"; "broken"; .state.is_read_only; "\(.node) refuses writes"; "run the interrupted command again, or "
-    + run_on(.node; "ALTER SYSTEM RESET default_transaction_read_only; ALTER SYSTEM RESET spock.readonly; SELECT pg_reload_conf();"))
+    + run_on(.node; "SET spock.readonly = off; ALTER SYSTEM RESET spock.readonly; "
+      + "ALTER SYSTEM RESET default_transaction_read_only; SELECT pg_reload_conf();"))
     + {is_final: true},
   rule("copying"; "broken"; .spock.syncing[0];
     "\(.node) has not finished copying \(.spock.syncing | join(", "))"; "check its Postgres log"),

@@ -554,7 +554,7 @@ test('a node that an abandoned rebuild has left read-only is not ok', {
   const { call, verify, followAdvice } = await startSurvivors(orders);
   expectExit(await call('remove-host-3', 'load_databases; set_read_only db1 db1-n2-n2 on'), 0);
   const result = await verify();
-  expectExit(result, 75, /db1 +BROKEN .*n2 refuses writes/u);
+  expectExit(result, 75, /db1 +BROKEN .*n2 refuses writes/su);
   followAdvice(result.output);
   expectExit(await verify(), 0, /db1 +ok/u);
 });
