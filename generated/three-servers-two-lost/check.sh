@@ -1433,7 +1433,7 @@ run_bundle_script() {
 # Changes for its caller: starts the given script.
 run_script_for_phase() { PLAN_SCRATCH="${SCRATCH}" run_bundle_script "$@"; }
 
-# Has a script in rare/ check a backup or a stack file for check.sh, and exits if that check fails.
+# Has a script in rare/ make one of the checks of check.sh, such as that of a backup. Exits if that check fails.
 # Trusted: without --apply, a script runs only its preflight checks.
 run_rare_check() {
   local name="$1" step="$2" arguments=("${@:3}")

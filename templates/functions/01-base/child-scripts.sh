@@ -46,7 +46,7 @@ run_rare_step() {
   run_script_for_phase "rare/${name}.sh" --host "${HOST}" --step "${step}" ${OPTIONS[--apply]:+--apply} </dev/null >&3
 }
 
-# Has a script in rare/ check a backup or a stack file for check.sh, and exits if that check fails.
+# Has a script in rare/ make one of the checks of check.sh, such as that of a backup. Exits if that check fails.
 # Trusted: without --apply, a script runs only its preflight checks.
 run_rare_check() {
   local name="$1" step="$2" arguments=("${@:3}")
